@@ -12,15 +12,16 @@
 //		fmt.Println(p.Channel, len(p.Bytes))
 //	}
 //
-// A transport can implement optional interfaces, such as [Linker], to enable more of a node's
-// features. The subpackages are:
+// A new transport implements Send, Receive, Members, and Close, and embeds [Defaults] for the other
+// methods. A wrapper embeds the [Transport] that it wraps, and overrides the methods that it needs.
+//
+// The subpackages are:
 //
 //   - swim, the default transport, which uses UDP, TCP, and hashicorp/memberlist.
-//   - stream, the persistent connections that swim uses.
 //   - memnet, an in-memory network with fault injection, for tests.
 //   - transporttest, a conformance suite for implementations.
 //
-// See [Transports] in the manual for a summary of the contract, and the design of swim and stream.
+// See [Transports] in the manual for a summary of the contract, and the design of swim.
 //
 // [Transports]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/transports.md
 package transport

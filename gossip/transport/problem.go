@@ -1,13 +1,6 @@
 package transport
 
-// Diagnoser is a [Transport] that reports the faults that keep its node from working with its cluster.
-type Diagnoser interface {
-	Transport
-	// Problems returns the current problems, sorted by kind. A problem is listed until its cause ends.
-	// Normal events, such as the restart of a peer, are not problems. The transport also logs its
-	// problems. The caller owns the slice.
-	Problems() []Problem
-}
+import "fmt"
 
 // A Problem is a lasting fault that needs an operator's attention.
 type Problem struct {
@@ -57,3 +50,24 @@ const ProblemLimit ProblemKind = "limit"
 // ProblemIncomplete means that the node refuses other nodes' updates, because it has no room for
 // further spaces or replicas. The node reports it, not the transport.
 const ProblemIncomplete ProblemKind = "incomplete"
+
+// SeedFailure describes a failed attempt to join a cluster through a seed.
+type SeedFailure struct {
+	// Seed is the seed as it was configured, or "Config.Discover" for the results of that function.
+	Seed string
+	// Addr is the host:port that was tried. It is empty if the seed did not resolve.
+	Addr string
+	// Cause is a human-readable reason. Its wording may change.
+	Cause string
+	// Foreign reports that a node answered, but that the cluster names, keys, or certificates of
+	// the two nodes are incompatible.
+	Foreign bool
+}
+
+// String returns the seed, its address, and the cause on one line.
+func (f SeedFailure) String() string {
+	if f.Addr == "" || f.Addr == f.Seed {
+		return f.Seed + ": " + f.Cause
+	}
+	return fmt.Sprintf("%s (%s): %s", f.Seed, f.Addr, f.Cause)
+}

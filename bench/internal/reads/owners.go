@@ -59,6 +59,8 @@ func startWithStub(ctx context.Context, names []string) (*gossip.Node, error) {
 
 // A stubTransport lists fixed members and delivers nothing, so that the members take no CPU time.
 type stubTransport struct {
+	transport.Defaults
+
 	members []transport.Member
 	packets chan transport.Packet
 	closing sync.Once

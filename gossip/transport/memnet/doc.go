@@ -46,7 +46,7 @@
 //
 // # Calls
 //
-// An endpoint is a [transport.Caller], so gossip.Node.Dial and gossip.Node.Listen work. A call is a
+// An endpoint has calls, so gossip.Node.Dial and gossip.Node.Listen work. A call is a
 // buffered in-memory connection. Delays and bandwidth limits apply to calls only if Faults.Calls is set.
 // Loss and duplication never do, and neither [Network.Tap] nor [Network.Counters] sees calls.
 //

@@ -118,8 +118,5 @@ func describe[T interface{ String() string }](list []T) string {
 	return strings.Join(lines, "; ")
 }
 
-var _ transport.Diagnoser = (*Transport)(nil)
-
-// Problems returns the current problems, up to 10 of each kind. The list is updated every second. It
-// implements [transport.Diagnoser].
+// Problems returns the current problems, up to 10 of each kind. The list is updated every second.
 func (t *Transport) Problems() []transport.Problem { return t.problems.all() }

@@ -15,7 +15,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// testCalls checks the transport only if it is a transport.Caller. Each subtest has its own cluster, in
+// testCalls checks the transport only if it has calls. Each subtest has its own cluster, in
 // which it starts with the nodes a and b.
 func testCalls(t *testing.T, newCluster func(t *testing.T) Cluster) {
 	for _, test := range []struct {
@@ -36,16 +36,22 @@ func testCalls(t *testing.T, newCluster func(t *testing.T) Cluster) {
 		t.Run("calls/"+test.name, func(t *testing.T) {
 			s := &suite{newCluster(t)}
 			n := s.start(t, "a", "b")
-			if _, ok := n["a"].(transport.Caller); ok {
+			if hasCalls(t, n["a"]) {
 				test.run(t, s, newCaller("a", n["a"]), newCaller("b", n["b"]))
 			}
 		})
 	}
 }
 
+// hasCalls reports whether a transport supports calls. It calls an unknown member, so no call opens.
+func hasCalls(t *testing.T, tr transport.Transport) bool {
+	_, err := tr.Call(t.Context(), "nobody")
+	return !errors.Is(err, errors.ErrUnsupported)
+}
+
 // A caller is a node that queues its incoming calls.
 type caller struct {
-	transport.Caller
+	transport.Transport
 	name     string
 	incoming chan incomingCall
 }
@@ -56,7 +62,7 @@ type incomingCall struct {
 }
 
 func newCaller(name string, tr transport.Transport) *caller {
-	c := &caller{Caller: tr.(transport.Caller), name: name, incoming: make(chan incomingCall, 16)}
+	c := &caller{Transport: tr, name: name, incoming: make(chan incomingCall, 16)}
 	c.HandleCalls(func(from string, conn net.Conn) { c.incoming <- incomingCall{from, conn} })
 	return c
 }
@@ -379,7 +385,7 @@ func testCallRestart(t *testing.T, s *suite, a, b *caller) {
 }
 
 func testCloseWaitsForHandler(t *testing.T, s *suite, a, _ *caller) {
-	c := s.open(t, "c").(transport.Caller)
+	c := s.open(t, "c")
 	ended, closed := make(chan error, 1), make(chan struct{})
 	c.HandleCalls(func(_ string, conn net.Conn) {
 		defer func() { _ = conn.Close() }()

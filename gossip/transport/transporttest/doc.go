@@ -14,9 +14,9 @@
 //   - Send never blocks, even if the receiver does not read.
 //   - A member that leaves becomes Left, and one that crashes becomes Failed. Each change is
 //     signaled, and the name can rejoin in either case.
-//   - If the transport is a [transport.Linker], messages on a link arrive in order, and the link is
+//   - If the transport has links, messages on a link arrive in order, and the link is
 //     reopened after the peer restarts. Order is not checked otherwise.
-//   - If the transport is a [transport.Caller], a call carries bytes intact in both directions, and
+//   - If the transport has calls, a call carries bytes intact in both directions, and
 //     supports deadlines and CloseWrite. It ends when either node stops. The bytes of a closed call can
 //     be read even after their writer has left.
 //

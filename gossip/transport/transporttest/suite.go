@@ -139,7 +139,7 @@ func pattern(n int) []byte {
 func first[A, B any](a A, _ B) A { return a }
 
 // awaitLink waits, without polling, until there is a link to a peer, and returns its Life.
-func awaitLink(t *testing.T, tr transport.Linker, peer string) (life uint64) {
+func awaitLink(t *testing.T, tr transport.Transport, peer string) (life uint64) {
 	t.Helper()
 	awaitLinks(t, tr, "a link to "+peer, func(links []transport.Link) bool {
 		for _, l := range links {
@@ -152,7 +152,7 @@ func awaitLink(t *testing.T, tr transport.Linker, peer string) (life uint64) {
 	return life
 }
 
-func awaitLinks(t *testing.T, tr transport.Linker, what string, ok func([]transport.Link) bool) {
+func awaitLinks(t *testing.T, tr transport.Transport, what string, ok func([]transport.Link) bool) {
 	t.Helper()
 	for deadline := time.After(testutil.Timeout); ; {
 		links := tr.Links(nil)

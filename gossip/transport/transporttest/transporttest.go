@@ -270,16 +270,16 @@ func testCloseWhileSending(t *testing.T, s *suite) {
 	}
 }
 
-// testLinks checks the transport only if it is a transport.Linker.
+// testLinks checks the transport only if it has links.
 func testLinks(t *testing.T, s *suite) {
 	n := s.start(t, "a", "b")
-	a, ok := n["a"].(transport.Linker)
-	if !ok {
+	a := n["a"]
+	if a.Changed() == nil {
 		return
 	}
 	a.Link([]string{"b"})
 	life := awaitLink(t, a, "b")
-	awaitLink(t, n["b"].(transport.Linker), "a")
+	awaitLink(t, n["b"], "a")
 
 	const messages = 150
 	for i := range messages {
@@ -300,7 +300,7 @@ func testLinks(t *testing.T, s *suite) {
 
 	_ = n["b"].Close(canceled())
 	awaitLinks(t, a, "no link to b", func(links []transport.Link) bool { return len(links) == 0 })
-	b := s.open(t, "b").(transport.Linker)
+	b := s.open(t, "b")
 	if again := awaitLink(t, a, "b"); again == life {
 		t.Errorf("the link to the restarted b still has Life %d, want a new value", life)
 	}
@@ -312,12 +312,11 @@ func testLinks(t *testing.T, s *suite) {
 // testZones checks that a zone reaches its own node, the existing members, and later ones.
 func testZones(t *testing.T, s *suite) {
 	n := s.start(t, "a", "b")
-	a, ok := n["a"].(transport.Zoner)
-	if !ok {
-		return
-	}
 	zone := strings.Repeat("z", transport.MaxZone)
-	if err := a.SetZone(zone); err != nil {
+	switch err := n["a"].SetZone(zone); {
+	case errors.Is(err, errors.ErrUnsupported):
+		return
+	case err != nil:
 		t.Fatalf("SetZone(%q): %v", zone, err)
 	}
 	n["c"] = s.open(t, "c")

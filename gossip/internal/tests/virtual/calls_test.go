@@ -224,20 +224,17 @@ func TestDialUnknownMember(t *testing.T) {
 	})
 }
 
-// withoutCalls hides a transport's optional interfaces.
-type withoutCalls struct{ transport.Transport }
+// amongPeersWithoutCalls is a transport whose peers have no calls.
+type amongPeersWithoutCalls struct{ *memnet.Endpoint }
 
-// amongEarlierReleases is a transport whose peers have no calls.
-type amongEarlierReleases struct{ *memnet.Endpoint }
-
-func (amongEarlierReleases) Call(context.Context, string) (net.Conn, error) {
-	return nil, fmt.Errorf("the member runs an earlier release: %w", errors.ErrUnsupported)
+func (amongPeersWithoutCalls) Call(context.Context, string) (net.Conn, error) {
+	return nil, fmt.Errorf("the member accepts no calls: %w", errors.ErrUnsupported)
 }
 
 func TestCallsAreUnsupported(t *testing.T) {
 	for name, wrap := range map[string]func(*memnet.Endpoint) transport.Transport{
-		"by the transport": func(e *memnet.Endpoint) transport.Transport { return withoutCalls{e} },
-		"by the member":    func(e *memnet.Endpoint) transport.Transport { return amongEarlierReleases{e} },
+		"by the transport": func(e *memnet.Endpoint) transport.Transport { return newSmallTransport(e) },
+		"by the member":    func(e *memnet.Endpoint) transport.Transport { return amongPeersWithoutCalls{e} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {

@@ -125,14 +125,14 @@ func TestWritesBehindLargeValues(t *testing.T) {
 // breakingLinks is a transport that, once armed, loses its links for good during the next Send on a
 // stream.
 type breakingLinks struct {
-	transport.Linker
+	transport.Transport
 	armed, gone atomic.Bool
 	changed     chan struct{}
 }
 
 func (s *breakingLinks) Send(to string, ch transport.Channel, msg []byte) error {
 	if ch != transport.Stream || !s.armed.Load() {
-		return s.Linker.Send(to, ch, msg)
+		return s.Transport.Send(to, ch, msg)
 	}
 	s.gone.Store(true)
 	s.notify()
@@ -150,7 +150,7 @@ func (s *breakingLinks) Links(buf []transport.Link) []transport.Link {
 	if s.gone.Load() {
 		return buf
 	}
-	return s.Linker.Links(buf)
+	return s.Transport.Links(buf)
 }
 
 func (s *breakingLinks) Changed() <-chan struct{} { return s.changed }
@@ -161,7 +161,7 @@ func TestLinkBreaksDuringSend(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		s := &breakingLinks{changed: make(chan struct{}, 1)}
 		a := fixture.Start(t, net, "a", func(cfg *gossip.Config) {
-			s.Linker = cfg.Transport.(transport.Linker)
+			s.Transport = cfg.Transport
 			cfg.Transport = s
 		})
 		fixture.Start(t, net, "b")

@@ -2,27 +2,12 @@ package roster
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
 // NewTracker returns a tracker of the member list. The caller must stop it.
 func (r *Roster) NewTracker() transport.Tracker { return &tracker{roster: r} }
-
-// Changes returns the peers that have changed since the previous call, sorted by name. A forgotten
-// peer is reported as Left.
-func (r *Roster) Changes() ([]transport.Member, <-chan struct{}) {
-	c, next := r.shared.Changes()
-	all := slices.DeleteFunc(c.Members, func(m transport.Member) bool { return m.Self })
-	for _, name := range c.Forgotten {
-		if name != r.self.Name {
-			all = append(all, transport.Member{Name: name, State: transport.Left})
-		}
-	}
-	slices.SortFunc(all, func(a, b transport.Member) int { return strings.Compare(a.Name, b.Name) })
-	return all, next
-}
 
 // tracker collects the names of changed members. A member that comes and goes between two calls
 // leaves no entry, so a tracker that is never read holds at most two lists' worth of names.
