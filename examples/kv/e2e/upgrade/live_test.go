@@ -11,7 +11,7 @@ import (
 
 // A write with confirm=live waits for members of the previous release, but for a crashed one only
 // until it is declared failed.
-func TestLiveBesideEarlierRelease(t *testing.T) {
+func TestLiveBesidePreviousRelease(t *testing.T) {
 	t.Parallel()
 	old, crashing, now := newDaemon(t, "old"), newDaemon(t, "crashing"), newDaemon(t, "now")
 	old.start(previous, nil)
