@@ -45,7 +45,6 @@ func TestContextKeepsRevivableUpdate(t *testing.T) {
 	n := w.nodes[0]
 	shadowRegister(t, n)
 	m := newMessage(message.Push, 1)
-	m.Format = message.FormatPrunings
 	m.Retired = []message.Retirement{{
 		Node: writer.Node, Vanished: []uint64{writer.Epoch}, Prunings: []message.Pruning{{Epoch: writer.Epoch, Version: 1}},
 	}}

@@ -234,7 +234,6 @@ func TestDependencyOnPrunedIncarnation(t *testing.T) {
 		u.Deps = clock.NewDots([]clock.Dot{{Replica: pruned, Version: tt.dependency}})
 		for i, want := range []bool{!tt.waits, true} {
 			m := newMessage(message.Push, uint64(i+1), batch(u.Replica, u))
-			m.Format = message.FormatPrunings
 			m.Retired = []message.Retirement{{
 				Node: pruned.Node, Vanished: []uint64{pruned.Epoch}, Prunings: []message.Pruning{{Epoch: pruned.Epoch, Version: 1, Turn: tt.turn}},
 			}}

@@ -31,7 +31,6 @@ func TestSlowLinkClosesSmallGap(t *testing.T) {
 	report := func(version clock.Version) {
 		w.now = w.now.Add(3 * time.Second)
 		receipt := newMessage(message.Receipt, lastLive)
-		receipt.Format = message.FormatPrunings
 		receipt.Digest.Entries = []message.DigestEntry{entry(n.e.Self(), version)}
 		inject(t, w, n, receipt)
 	}
@@ -86,7 +85,6 @@ func TestSlowLinkProbesDuringGap(t *testing.T) {
 	}
 	report := func(version int) {
 		receipt := newMessage(message.Receipt, 1)
-		receipt.Format = message.FormatPrunings
 		receipt.Digest.Entries = []message.DigestEntry{entry(n.e.Self(), clock.Version(version))}
 		inject(t, w, n, receipt)
 	}

@@ -19,7 +19,7 @@ func (e *Engine) SetZone(name, zone string) {
 }
 
 // zoneTable groups the live members by zone. Those without a zone form a group with the empty name.
-// A node that has no zone itself keeps the table empty, and routes like a node of an earlier release.
+// A node that has no zone itself keeps the table empty, and ignores zones.
 type zoneTable struct {
 	self      string // this node's zone
 	hash      schedule.Hash

@@ -15,7 +15,6 @@ func TestTrimIsAnsweredForPrunedReplica(t *testing.T) {
 	inject(t, w, n, syn(1))
 	pruning := newMessage(message.Push, 0)
 	pruning.From.Node = "pruner"
-	pruning.Format = message.FormatPrunings
 	pruning.Retired = []message.Retirement{{
 		Node: writer.Node, Vanished: []uint64{writer.Epoch}, Prunings: []message.Pruning{{Epoch: writer.Epoch, Version: 1}},
 	}}

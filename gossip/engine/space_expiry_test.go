@@ -296,7 +296,6 @@ func TestExpiredArrivalWaitsForBacklog(t *testing.T) {
 	inject(t, w, n, newMessage(message.Push, 1, batch(writer, all[:many]...)))
 	late := newMessage(message.Push, 2, batch(writer, all[many]))
 	late.To = n.e.Self().Epoch
-	late.MaxUpdate = 1 << 20
 	expired := 0
 	for err := engine.ErrExpiring; errors.Is(err, engine.ErrExpiring); {
 		var out engine.Output

@@ -1,6 +1,7 @@
 // Package message defines the messages that nodes exchange, as Go values. Package engine decides what
-// to send, and package wire encodes it. This package is an implementation detail: its API stays
-// compatible, but applications should not need it.
+// to send, and package wire encodes it.
+//
+// This package is not stable: its API may change in any release. Applications should not need it.
 //
 // The [Kind] of a [Message] determines which of its fields are used:
 //
@@ -29,8 +30,8 @@
 //
 // The [Codec] and [Sizer] interfaces let the engine measure messages without knowing the encoding.
 //
-// [Protocol] in the manual explains how the messages are used. A field that earlier releases
-// cannot decode requires a new [Format]; see [Wire format].
+// [Protocol] in the manual explains how the messages are used. A new field requires a new wire
+// version; see [Wire format].
 //
 // [Protocol]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/protocol.md
 // [Wire format]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/wire-format.md

@@ -33,7 +33,7 @@ func bulk(n, size int, next func(clock.Timestamp) clock.Timestamp) *message.Mess
 	}
 	return &message.Message{
 		Kind: message.Push, From: clock.Replica{Node: "node-a", Epoch: 1_767_210_000_000},
-		Exchange: 1 << 60, HLC: t + 5, MaxUpdate: 1 << 20, Credit: 1 << 20,
+		Exchange: 1 << 60, HLC: t + 5, Credit: 1 << 20,
 		Batches: []message.Batch{b},
 	}
 }

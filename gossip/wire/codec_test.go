@@ -81,7 +81,7 @@ func markSetFields(seen map[string]bool, v reflect.Value) {
 	case reflect.Struct:
 		for i := range v.NumField() {
 			name := v.Type().String() + "." + v.Type().Field(i).Name
-			if name == "message.Batch.Hashed" || name == "model.Update.shared" || name == "model.Update.lent" || name == "clock.dotList._" {
+			if name == "message.Batch.Hashed" || name == "driver.Update.shared" || name == "driver.Update.lent" || name == "clock.dotList._" {
 				continue // only the receiver sets them
 			}
 			seen[name] = seen[name] || !v.Field(i).IsZero()
@@ -123,7 +123,7 @@ func TestStandardMsgpack(t *testing.T) {
 			t.Fatalf("%x has %d fields and %d trailing bytes, want %d and 0", b, len(fields), r.Len(), fieldsIn(m))
 		}
 		head := fmt.Sprint(fields[:4])
-		if want := fmt.Sprint([]any{Version + int(m.Format), "test", uint8(m.Kind), m.From.Node}); head != want {
+		if want := fmt.Sprint([]any{Version, "test", uint8(m.Kind), m.From.Node}); head != want {
 			t.Fatalf("first fields %v, want %v", head, want)
 		}
 		if got := len(fields[len(fields)-1].([]any)); got != len(m.Batches) {
@@ -172,8 +172,9 @@ func TestEmptyIsNil(t *testing.T) {
 
 func TestEmptyFieldsCostOneByte(t *testing.T) {
 	t.Parallel()
-	if n := New("").Size(&message.Message{Kind: message.Syn}); n != 3+messageFields {
-		t.Errorf("empty message takes %d bytes, want %d", n, 3+messageFields)
+	const arrayHeader, times = 3, 3 // the times are an array of their own
+	if n, want := New("").Size(&message.Message{Kind: message.Syn}), arrayHeader+messageFields+times; n != want {
+		t.Errorf("empty message takes %d bytes, want %d", n, want)
 	}
 }
 
@@ -187,10 +188,10 @@ func TestVersionAndCluster(t *testing.T) {
 		want error
 	}{
 		{"other cluster", New("blue").Encode(m), ErrCluster},
-		{"other version", bytes.Replace(b, []byte{Version}, []byte{Newest + 1}, 1), ErrVersion},
-		{"earlier version", bytes.Replace(b, []byte{Version}, []byte{Version - 1}, 1), ErrVersion},
-		{"other version, other length", []byte{0x92, Newest + 6, 0xc0}, ErrVersion},
-		{"too few fields", []byte{0x92, Newest, 0xa3, 'r', 'e', 'd'}, ErrMalformed},
+		{"other version", bytes.Replace(b, []byte{Version}, []byte{Version + 1}, 1), ErrVersion},
+		{"earlier version", bytes.Replace(b, []byte{Version}, []byte{oldestVersion - 1}, 1), ErrVersion},
+		{"other version, other length", []byte{0x92, Version + 6, 0xc0}, ErrVersion},
+		{"too few fields", []byte{0x92, Version, 0xa3, 'r', 'e', 'd'}, ErrMalformed},
 		{"nothing", nil, ErrMalformed},
 		{"no array", []byte("hello"), ErrMalformed},
 	} {

@@ -135,7 +135,7 @@ func (g gen) batch(limit int) message.Batch {
 	return b
 }
 
-func (g gen) digest(format message.Format) message.Digest {
+func (g gen) digest() message.Digest {
 	d := message.Digest{Full: g.bool()}
 	if g.bool() {
 		d.Base = g.number()
@@ -146,7 +146,7 @@ func (g gen) digest(format message.Format) message.Digest {
 		e := message.DigestEntry{Entry: clock.Entry{Replica: r, Version: v}, Held: g.bool()}
 		d.Entries = append(d.Entries, e)
 	}
-	if format >= message.FormatSketch && g.bool() {
+	if g.bool() {
 		d.Sketch = &message.Sketch{Sum: g.hash(), Cells: g.bytes(), Unread: g.bool()}
 		for range g.count(3) {
 			d.Sketch.Unknown = append(d.Sketch.Unknown, g.number())
@@ -155,16 +155,14 @@ func (g gen) digest(format message.Format) message.Digest {
 	return d
 }
 
-func (g gen) repair(format message.Format) *message.RepairStep {
+func (g gen) repair() *message.RepairStep {
 	s := &message.RepairStep{
-		Phase: message.RepairPhase(rapid.IntRange(int(message.RepairHashes), int(latestPhase(format))).Draw(g.t, "phase")),
+		Phase: message.RepairPhase(rapid.IntRange(int(message.RepairHashes), int(message.RepairVerdict)).Draw(g.t, "phase")),
 		Space: g.space(),
 	}
 	for range g.count(4) {
 		h := message.ReplicaHash{Replica: g.replica(), Through: g.version(), Floor: g.version(), Hash: g.hash()}
-		if format >= message.FormatRanges {
-			h.From = g.version()
-		}
+		h.From = g.version()
 		s.Hashes = append(s.Hashes, h)
 	}
 	if g.bool() {
@@ -199,33 +197,23 @@ func (g gen) message(kind message.Kind) *message.Message {
 	g.hlc = clock.Timestamp(g.number())
 	g.wide = g.bool()
 	m := &message.Message{
-		Format: message.Format(rapid.IntRange(0, Newest-Version).Draw(g.t, "format")),
-		Kind:   kind, From: g.replica(), Exchange: g.number(), HLC: g.hlc,
-		MaxUpdate: uint32(g.number()), Credit: uint32(g.number()), Same: g.bool(), CatchUp: g.bool(), To: g.number(), Cleaning: g.bool(),
+		Kind: kind, From: g.replica(), Exchange: g.number(), HLC: g.hlc,
+		Credit: uint32(g.number()), Same: g.bool(), CatchUp: g.bool(), To: g.number(), Cleaning: g.bool(),
 		Joining: g.bool(), Admits: g.bool(), Relays: g.bool(), Unsure: g.bool(),
 	}
-	if m.Format >= message.FormatJoin {
-		m.Starting, m.Incomplete, m.Leaving = g.bool(), g.bool(), g.bool()
-	}
-	if m.Format >= message.FormatPrunings {
-		m.Clean, m.Stale = g.bool(), g.bool()
-	}
-	if m.Format >= message.FormatSummaries && g.bool() {
+	m.Starting, m.Incomplete, m.Leaving = g.bool(), g.bool(), g.bool()
+	m.Clean, m.Stale = g.bool(), g.bool()
+	if g.bool() {
 		m.Stranded = 100*24*time.Hour + time.Millisecond
 	}
-	g.proofs = m.Format >= message.FormatProofs && kind <= message.Graft
+	g.proofs = kind <= message.Graft
 	if g.bool() {
 		rate := rapid.Float64Range(0, math.MaxFloat64)
 		m.Rates = message.Rates{Desired: rate.Draw(g.t, "ρ"), Maximum: rate.Draw(g.t, "τ"), Capacity: rate.Draw(g.t, "capacity"), Pending: uint32(g.number())}
 	}
-	if kind == message.Ask || kind == message.Answer {
-		m.Format = max(m.Format, message.FormatNotes)
-	}
-	if m.Format >= message.FormatClocks {
-		m.Clock, m.Time = clock.Timestamp(g.number())<<logicalBits, clock.Timestamp(g.number())<<logicalBits
-	}
+	m.Clock, m.Time = clock.Timestamp(g.number())<<logicalBits, clock.Timestamp(g.number())<<logicalBits
 	if g.bool() {
-		m.Digest = g.digest(m.Format)
+		m.Digest = g.digest()
 	}
 	m.Exceptions = g.entries(4)
 	for range g.count(3) {
@@ -251,39 +239,35 @@ func (g gen) message(kind message.Kind) *message.Message {
 		t := message.Retirement{Node: g.replica().Node, Gone: g.number(), Final: g.version(), Vanished: g.epochs(), Before: g.number(), Kept: g.epochs(), Proof: g.number()}
 		m.Retired = append(m.Retired, t)
 	}
-	if m.Format >= message.FormatJoin {
-		for i := range m.Reports {
-			m.Reports[i].Seats = g.number()
-		}
-		for i := range m.Retired {
-			t := &m.Retired[i]
-			t.Retracted = g.bool()
-			for _, epoch := range t.Vanished {
-				if m.Format >= message.FormatPrunings && g.bool() {
-					t.Prunings = append(t.Prunings, message.Pruning{Epoch: epoch, Version: clock.Version(g.number()), Turn: min(g.number(), message.Sealed)})
-				}
+	for i := range m.Reports {
+		m.Reports[i].Seats = g.number()
+	}
+	for i := range m.Retired {
+		t := &m.Retired[i]
+		t.Retracted = g.bool()
+		for _, epoch := range t.Vanished {
+			if g.bool() {
+				t.Prunings = append(t.Prunings, message.Pruning{Epoch: epoch, Version: clock.Version(g.number()), Turn: min(g.number(), message.Sealed)})
 			}
 		}
-		for range g.count(3) {
-			m.SeatSum, m.Seats = g.number(), append(m.Seats, message.Seat{Node: g.replica().Node, Turn: g.number(), Failed: clock.Timestamp(g.number()), Pinned: g.number()})
-		}
+	}
+	for range g.count(3) {
+		m.SeatSum, m.Seats = g.number(), append(m.Seats, message.Seat{Node: g.replica().Node, Turn: g.number(), Failed: clock.Timestamp(g.number()), Pinned: g.number()})
 	}
 	switch kind {
 	case message.Repair:
-		m.Repair = g.repair(m.Format)
+		m.Repair = g.repair()
 	case message.Ask, message.Answer:
 		m.Note = g.bytes()
 	case message.Ack:
-		if m.Format >= message.FormatPages {
-			m.Checkpoint = g.entries(4)
-		}
+		m.Checkpoint = g.entries(4)
 	case message.Pull, message.Push:
-		if m.Format >= message.FormatPages && g.bool() {
+		if g.bool() {
 			table := message.Table(g.number() % uint64(message.Tables))
 			m.Page = &message.Page{Table: table, After: g.space(), Buckets: g.epochs(), More: g.bool()}
 		}
 	}
-	if m.Format >= message.FormatPages && g.bool() {
+	if g.bool() {
 		m.Doubts = &message.Doubts{Awaited: g.entries(3)}
 		for _, x := range g.entries(4) {
 			m.Doubts.Ranges = append(m.Doubts.Ranges, message.Range{Replica: x.Replica, From: g.version(), Through: x.Version})

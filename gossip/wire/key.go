@@ -1,9 +1,7 @@
 package wire
 
-import "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
-
-// From message.FormatPrefixes on, a long key may omit a prefix that it shares with the previous key of
-// its run. The keys of lists and texts are paths in a tree, so neighbors share most of their bytes.
+// A long key may omit a prefix that it shares with the previous key of its run. The keys of lists
+// and texts are paths in a tree, so neighbors share most of their bytes.
 
 const (
 	// minSharingKey is the length from which a key omits a prefix. Shorter keys would save little, and
@@ -36,7 +34,7 @@ func (r *run) recordKey(key []byte, shared, valueSize int) {
 
 // key writes a key as one element, and returns the length of the prefix that it omitted.
 func (w *writer) key(key []byte) (shared int) {
-	if len(key) >= minSharingKey && w.format >= message.FormatPrefixes {
+	if len(key) >= minSharingKey {
 		shared = w.run.sharedPrefix(key)
 	}
 	if shared == 0 {
@@ -52,7 +50,7 @@ func (w *writer) key(key []byte) (shared int) {
 
 // key reads a key, and returns it with the length of the prefix that was omitted.
 func (r *reader) key() (key []byte, shared int) {
-	if r.format < message.FormatPrefixes || !r.isArray() {
+	if !r.isArray() {
 		return r.bin("key"), 0
 	}
 	l := r.open("key")

@@ -13,12 +13,12 @@ import (
 )
 
 // withKeys returns a PUSH with one update for each key.
-func withKeys(format message.Format, keys ...[]byte) *message.Message {
+func withKeys(keys ...[]byte) *message.Message {
 	b := message.Batch{Through: clock.Version(len(keys))}
 	for i, key := range keys {
 		b.Updates = append(b.Updates, &model.Update{Dot: clock.Dot{Version: clock.Version(i + 1)}, Key: key})
 	}
-	return &message.Message{Format: format, Kind: message.Push, Batches: []message.Batch{b}}
+	return &message.Message{Kind: message.Push, Batches: []message.Batch{b}}
 }
 
 func TestKeysOmitPrefixes(t *testing.T) {
@@ -41,9 +41,10 @@ func TestKeysOmitPrefixes(t *testing.T) {
 		{"almost two blocks", key(200, 200), key(15, 200), 8 - reference},
 		{"short keys", key(31, 31), key(31, 31), 0},
 	} {
-		m := withKeys(message.FormatPrefixes, tt.first, tt.second)
+		m := withKeys(tt.first, tt.second)
 		b := c.Encode(m)
-		if saved := c.Size(withKeys(message.FormatJoin, tt.first, tt.second)) - len(b); saved != tt.saved {
+		unrelated := bytes.Repeat([]byte("c"), len(tt.second))
+		if saved := c.Size(withKeys(tt.first, unrelated)) - len(b); saved != tt.saved {
 			t.Errorf("%s: saved %d bytes, want %d", tt.name, saved, tt.saved)
 		}
 		if got, err := c.Decode(b); err != nil || !reflect.DeepEqual(got, m) {
@@ -61,7 +62,7 @@ func TestKeyGrowthIsLimited(t *testing.T) {
 	for i := range keys {
 		keys[i] = make([]byte, size)
 	}
-	m := withKeys(message.FormatPrefixes, keys...)
+	m := withKeys(keys...)
 	b := c.Encode(m)
 	if growth := n * size / len(b); growth < keyGrowth-1 || growth > keyGrowth+1 {
 		t.Errorf("%d bytes of keys take %d bytes, want about 1/%d", n*size, len(b), keyGrowth)
@@ -76,8 +77,8 @@ func TestInvalidPrefixes(t *testing.T) {
 	const size = 100 * keyBlock
 	c := New("test")
 	// repeat returns a message whose first key is followed by n keys that omit the given number of blocks.
-	repeat := func(format message.Format, n int, blocks uint64) []byte {
-		b := c.Encode(&message.Message{Format: format, Kind: message.Push})
+	repeat := func(n int, blocks uint64) []byte {
+		b := c.Encode(&message.Message{Kind: message.Push})
 		w := writer{b: b[:len(b)-1]} // without the empty array of batches
 		all := w.begin(1)
 		l := w.batchHeader(&message.Batch{Through: clock.Version(n + 1)}, n+1)
@@ -94,14 +95,13 @@ func TestInvalidPrefixes(t *testing.T) {
 		w.end(all)
 		return w.b
 	}
-	if _, err := c.Decode(repeat(message.FormatPrefixes, keyGrowth, size/keyBlock)); err != nil {
+	if _, err := c.Decode(repeat(keyGrowth, size/keyBlock)); err != nil {
 		t.Fatalf("Decode rejects valid prefixes: %v", err)
 	}
 	for name, b := range map[string][]byte{
-		"earlier format":      repeat(message.FormatJoin, 1, 1),
-		"longer than the key": repeat(message.FormatPrefixes, 1, size/keyBlock+1),
-		"overflow":            repeat(message.FormatPrefixes, 1, 1<<61),
-		"too much growth":     repeat(message.FormatPrefixes, 2*keyGrowth, size/keyBlock),
+		"longer than the key": repeat(1, size/keyBlock+1),
+		"overflow":            repeat(1, 1<<61),
+		"too much growth":     repeat(2*keyGrowth, size/keyBlock),
 	} {
 		if _, err := c.Decode(b); !errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), "key") {
 			t.Errorf("%s: Decode = %v, want ErrMalformed for a key", name, err)
@@ -115,13 +115,13 @@ func TestDecoderKeepsKeysOfDigestPart(t *testing.T) {
 	c := New("test")
 	d := c.Decoder()
 	kept, other := bytes.Repeat([]byte("k"), 64), bytes.Repeat([]byte("o"), 64)
-	part := withKeys(message.FormatPrefixes, kept, kept)
+	part := withKeys(kept, kept)
 	part.Kind, part.Digest = message.Ack, message.Digest{Full: true, Part: 1, Parts: 2}
 	got, err := d.Decode(c.Encode(part))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := d.Decode(c.Encode(withKeys(message.FormatPrefixes, other, other))); err != nil {
+	if _, err := d.Decode(c.Encode(withKeys(other, other))); err != nil {
 		t.Fatal(err)
 	}
 	if key := got.Batches[0].Updates[1].Key; !bytes.Equal(key, kept) {

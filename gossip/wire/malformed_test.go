@@ -5,6 +5,8 @@ import (
 	"errors"
 	"math"
 	"reflect"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -42,13 +44,9 @@ func checkDecode(t *testing.T, c *Codec, b []byte) *message.Message {
 func TestMutations(t *testing.T) {
 	t.Parallel()
 	c := New("test")
-	for _, m := range samples() {
-		t.Run(m.Kind.String(), func(t *testing.T) {
+	for n, good := range slices.Concat(recorded(t, "version-15.hex"), recorded(t, "older-versions.hex")) {
+		t.Run(strconv.Itoa(n), func(t *testing.T) {
 			t.Parallel()
-			good := c.Encode(m)
-			if checkDecode(t, c, good) == nil {
-				t.Fatal("the sample does not decode")
-			}
 			b := bytes.Clone(good)
 			for i := range good {
 				for _, v := range []byte{0, 6, 0x7f, 0x80, 0x93, 0xa3, 0xc0, 0xc6, 0xcf, 0xdd, 0xff} {
@@ -70,24 +68,24 @@ func TestInvalidMessages(t *testing.T) {
 		return &model.Update{Dot: clock.Dot{Replica: r, Version: v}}
 	}
 	for name, corrupt := range map[string]func(m *message.Message){
-		"kind 0":           func(m *message.Message) { m.Kind = 0 },
-		"kind 11":          func(m *message.Message) { m.Kind = 11 },
-		"long sender":      func(m *message.Message) { m.From.Node = long },
-		"long node":        func(m *message.Message) { m.Exceptions = []clock.Entry{{Replica: clock.Replica{Node: long}}} },
-		"long space":       func(m *message.Message) { m.Repair.Space = long },
-		"NaN rate":         func(m *message.Message) { m.Rates.Desired = math.NaN() },
-		"infinite rate":    func(m *message.Message) { m.Rates.Maximum = math.Inf(1) },
-		"negative rate":    func(m *message.Message) { m.Rates.Capacity = -1 },
-		"part":             func(m *message.Message) { m.Digest.Part = 1 },
-		"part of parts":    func(m *message.Message) { m.Digest.Part, m.Digest.Parts = 3, 3 },
-		"digest order":     func(m *message.Message) { m.Digest.Entries = make([]message.DigestEntry, 2) },
-		"no repair":        func(m *message.Message) { m.Repair = nil },
-		"repair in a push": func(m *message.Message) { m.Kind = message.Push },
-		"phase 0":          func(m *message.Message) { m.Repair.Phase = 0 },
-		"phase 6":          func(m *message.Message) { m.Repair.Phase = 6 },
-		"dot 0":            func(m *message.Message) { m.Repair.Dots = make([]message.RepairDot, 1) },
-		"dot order":        func(m *message.Message) { m.Repair.Dots = []message.RepairDot{{Version: 3}, {Version: 3}} },
-		"update 0":         func(m *message.Message) { m.Repair.Updates = []*model.Update{update(m.From, 0)} },
+		"kind 0":          func(m *message.Message) { m.Kind = 0 },
+		"kind 13":         func(m *message.Message) { m.Kind = 13 },
+		"long sender":     func(m *message.Message) { m.From.Node = long },
+		"long node":       func(m *message.Message) { m.Exceptions = []clock.Entry{{Replica: clock.Replica{Node: long}}} },
+		"long space":      func(m *message.Message) { m.Repair.Space = long },
+		"NaN rate":        func(m *message.Message) { m.Rates.Desired = math.NaN() },
+		"infinite rate":   func(m *message.Message) { m.Rates.Maximum = math.Inf(1) },
+		"negative rate":   func(m *message.Message) { m.Rates.Capacity = -1 },
+		"part":            func(m *message.Message) { m.Digest.Part = 1 },
+		"part of parts":   func(m *message.Message) { m.Digest.Part, m.Digest.Parts = 3, 3 },
+		"digest order":    func(m *message.Message) { m.Digest.Entries = make([]message.DigestEntry, 2) },
+		"no repair":       func(m *message.Message) { m.Repair = nil },
+		"repair in a FIN": func(m *message.Message) { m.Kind = message.Fin },
+		"phase 0":         func(m *message.Message) { m.Repair.Phase = 0 },
+		"phase 8":         func(m *message.Message) { m.Repair.Phase = 8 },
+		"dot 0":           func(m *message.Message) { m.Repair.Dots = make([]message.RepairDot, 1) },
+		"dot order":       func(m *message.Message) { m.Repair.Dots = []message.RepairDot{{Version: 3}, {Version: 3}} },
+		"update 0":        func(m *message.Message) { m.Repair.Updates = []*model.Update{update(m.From, 0)} },
 		"update order": func(m *message.Message) {
 			m.Repair.Updates = []*model.Update{update(m.From, 2), update(m.From, 1)}
 		},

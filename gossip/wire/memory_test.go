@@ -59,6 +59,7 @@ func TestMemoryIsBounded(t *testing.T) {
 		w.uint(0)
 		newEntries(w, n, func(i int) string { return string([]byte{byte(i >> 16), byte(i >> 8), byte(i)}) })
 		w.end(w.begin(0))
+		w.sketch(nil)
 		w.end(l)
 	}), false)
 	check("array of 4 G", pushWithField(messageFields-1, func(w *writer) { w.b = append(w.b, codeArray32, 255, 255, 255, 255) }), true)
@@ -80,7 +81,7 @@ func mostExpanding(n, size int) *message.Message {
 	for i := n - min(n/2, n*keyGrowth*minUpdate/size); i < n; i++ {
 		keys[i] = make([]byte, size)
 	}
-	return withKeys(message.FormatPrefixes, keys...)
+	return withKeys(keys...)
 }
 
 // pushWithField returns an encoded PUSH for the cluster "test". f writes the field with the given
@@ -100,9 +101,11 @@ func pushWithField(field int, f func(w *writer)) []byte {
 			w.uint(uint64(message.Push))
 		case i == 3:
 			w.str("a")
+		case i == 7:
+			w.times(new(message.Message))
 		case i < 10, i == 13:
 			w.uint(0)
-		case i < 12, i >= 16 && i <= 18:
+		case i < 12, i >= 16 && i <= 19:
 			w.null()
 		case i == 14:
 			w.bool(false)

@@ -11,7 +11,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -37,7 +36,7 @@ func startNodes(ctx context.Context, dir string, p *path) (all nodes, err error)
 	ca := gossiptest.NewAuthority()
 	for i := range nodeCount {
 		name := fmt.Sprint("node", i)
-		cfg := swim.Config{Name: name, Cluster: cluster.Name, Bind: anyPort, TLS: ca.Config(name), Format: uint8(message.Formats - 1)}
+		cfg := swim.Config{Name: name, Cluster: cluster.Name, Bind: anyPort, TLS: ca.Config(name)}
 		if i > 0 {
 			cfg.Join = []string{all[0].transport.Addr()}
 		}

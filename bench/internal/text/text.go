@@ -15,7 +15,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -129,7 +128,7 @@ type node struct {
 // start returns a node that has caught up. The caller must close it.
 func start(ctx context.Context, name string, join ...string) (n *node, err error) {
 	n = new(node)
-	n.transport, err = swim.Start(ctx, swim.Config{Name: name, Cluster: cluster.Name, Bind: "127.0.0.1:0", Join: join, Format: uint8(message.Formats - 1)})
+	n.transport, err = swim.Start(ctx, swim.Config{Name: name, Cluster: cluster.Name, Bind: "127.0.0.1:0", Join: join})
 	if err != nil {
 		return nil, err
 	}

@@ -199,7 +199,7 @@ func TestLayout(t *testing.T) {
 func TestLostMajority(t *testing.T) {
 	views := []gossip.View{
 		{Name: "new", State: "alive", MajorityLost: true},
-		{Name: "old", State: "alive", Waiting: []string{"3 of 6 known nodes are members: no majority"}},
+		{Name: "old", State: "alive", MajorityLost: true},
 		{Name: "well", State: "alive", Waiting: []string{"old has not reported"}},
 	}
 	checkPage(t, listen(t, serveViews(t, views)), "The majority is lost on new, old, so", "RetireUnreachable", "Config.ExcludeAfter")

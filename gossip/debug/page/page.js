@@ -58,8 +58,6 @@ const byZone = (a, b) => !a.Zone - !b.Zone || compare(a.Zone || '', b.Zone || ''
 const byName = (a, b) => compare(a.Name, b.Name)
 const isUnhealthy = node => node.level === 'bad' || node.level === 'wait'
 const isLagging = node => milliseconds(node.Lag?.Time) >= 5000
-// Nodes before release 0.7 report a lost majority only among their reasons for waiting.
-const lacksMajority = node => node.MajorityLost || (node.Waiting || []).some(reason => reason.endsWith(': no majority'))
 
 // problemNames holds the short names of the kinds in View.Problems.
 const problemNames = new Map(Object.entries({
@@ -76,7 +74,7 @@ function findProblems (nodes) {
   const listed = new Set(nodes.map(n => n.Name))
   const unreached = new Set(here.flatMap(n => n.Unreached || []))
   const cuts = []
-  const minority = here.filter(lacksMajority).map(n => n.Name)
+  const minority = here.filter(n => n.MajorityLost).map(n => n.Name)
   if (minority.length) {
     const text = `The majority is lost on ${listNames(minority)}, so deleted keys are not collected. ` +
       'Bring the missing nodes back, or call Retire (kv retire NAME) for each that is gone for good. If a retired node returns, ' +
@@ -252,7 +250,7 @@ function lacks (node) {
 // awaited returns the nodes that hold up a node's collection. Without a majority, those are the missing
 // ones, because the healthy members are only waiting for them too.
 function awaited (node) {
-  if (!lacksMajority(node)) return node.WaitingFor
+  if (!node.MajorityLost) return node.WaitingFor
   const reasons = new Set((node.Waiting || []).map(reason => reason.replace(/, and counts toward the majority.*/, '')))
   const missing = node.WaitingFor.filter(name => reasons.has(`${name} is unreachable`) || reasons.has(`${name} has not reported, and seems to have failed`))
   return missing.length ? missing : node.WaitingFor

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
 )
@@ -47,7 +46,7 @@ func (f *fleet) start(from int) {
 	for i := from; i < len(f.nodes); i++ {
 		cfg := f.nw.attach(swim.Config{
 			Name: fmt.Sprint("n", i), Bind: f.addrs[i].String(), Join: []string{f.addrs[0].String()},
-			Format: uint8(message.Formats - 1), MaxStream: 16 << 20,
+			MaxStream: 16 << 20,
 		})
 		testhook.HooksOf(&cfg).Dial = f.dial
 		wg.Go(func() {

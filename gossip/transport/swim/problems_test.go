@@ -15,7 +15,6 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	nodehook "github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
@@ -31,7 +30,7 @@ type patient struct {
 func startPatient(t *testing.T, cfg swim.Config) *patient {
 	t.Helper()
 	p := &patient{}
-	cfg.Format, cfg.MaxStream, cfg.Logger = uint8(message.Formats-1), 16<<20, slog.New(slog.NewTextHandler(&p.logs, nil))
+	cfg.MaxStream, cfg.Logger = 16<<20, slog.New(slog.NewTextHandler(&p.logs, nil))
 	p.tr = start(t, cfg)
 	n, err := nodehook.StartUnchecked(t.Context(), &gossip.Config{Name: cfg.Name, Transport: p.tr.Transport, Join: cfg.Join})
 	if err != nil {

@@ -170,7 +170,7 @@ func equalBacklogs(o pack.Order, replicas, count int) *fixture {
 
 // newMessage returns a message without updates.
 func newMessage() *message.Message {
-	return &message.Message{Kind: message.Push, From: clock.Replica{Node: "node", Epoch: 1}, To: 1_700_000_000_000, Exchange: 9, MaxUpdate: 1 << 20}
+	return &message.Message{Kind: message.Push, From: clock.Replica{Node: "node", Epoch: 1}, To: 1_700_000_000_000, Exchange: 9}
 }
 
 // sameBatches reports whether two lists have the same ranges and updates, in the same order.

@@ -154,7 +154,7 @@ func requestEverything(t *testing.T, tr *swim.Transport, node string, pause *syn
 		defer pause.Unlock()
 		_ = tr.Send(node, transport.Datagram, codec.Encode(&message.Message{
 			Kind: message.Syn, From: clock.Replica{Node: "deaf", Epoch: 1}, Exchange: sent.Add(1),
-			HLC: clock.TimestampOf(time.Now()), MaxUpdate: maxUpdate, Credit: 1 << 30, Digest: message.Digest{Full: true, Base: 1},
+			HLC: clock.TimestampOf(time.Now()), Credit: 1 << 30, Digest: message.Digest{Full: true, Base: 1},
 		}))
 	})
 	return sent

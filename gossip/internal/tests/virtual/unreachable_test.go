@@ -444,7 +444,7 @@ func TestInvalidRelayPackets(t *testing.T) {
 		for _, p := range packets {
 			note, err := json.Marshal(p)
 			fixture.Must(t, err)
-			w.Inject("a", transport.Stream, codec.Encode(&message.Message{Format: message.FormatNotes, Kind: message.Ask, From: b, Note: note}))
+			w.Inject("a", transport.Stream, codec.Encode(&message.Message{Kind: message.Ask, From: b, Note: note}))
 		}
 		synctest.Wait()
 		if got := fixture.Sum(t, w.registry, "scuttlebutt_dropped_total", `node="a"`); got != float64(len(packets)) || asks.Load() > 0 {

@@ -15,7 +15,6 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/binary"
-	"math"
 	"net/netip"
 	"slices"
 	"time"
@@ -45,15 +44,13 @@ func StartTime(incarnation []byte) time.Time {
 	return time.Unix(0, int64(binary.BigEndian.Uint64(incarnation)))
 }
 
+// formatMark tells release 0.13 that this node reads wire version 15. Without it, that release
+// sends a member no RPC or sketch until it has heard from it.
+const formatMark = 11
+
 // Encode returns the part of a node's metadata that never changes. [Complete] adds the rest.
-//
-// Release 0.4 ignores the serial number, and assumes that any node with the same format runs 0.4. That
-// format and later ones are therefore published one higher. No release sends a format above its own.
-func Encode(incarnation []byte, format uint8) []byte {
-	if format >= release.SharedFormat && format < math.MaxUint8 {
-		format++
-	}
-	return append(bytes.Clone(incarnation), release.Serial, format)
+func Encode(incarnation []byte) []byte {
+	return append(bytes.Clone(incarnation), release.Serial, formatMark)
 }
 
 // Incarnation returns the incarnation in a node's metadata. It returns nil for nodes of a release
@@ -65,18 +62,6 @@ func Incarnation(meta []byte) []byte {
 	return meta[:IncarnationSize]
 }
 
-// Format returns the Config.Format in a node's metadata.
-func Format(meta []byte) uint8 {
-	if len(meta) <= IncarnationSize+1 {
-		return 0
-	}
-	format := meta[IncarnationSize+1]
-	if HasSerial(meta) && format > release.SharedFormat {
-		format-- // see Encode
-	}
-	return format
-}
-
 // Release returns the release of the node that published the metadata, or "" if it is unknown.
 func Release(meta []byte) string {
 	switch {
@@ -84,8 +69,10 @@ func Release(meta []byte) string {
 		return release.BySerial(1)
 	case HasSerial(meta):
 		return release.BySerial(meta[IncarnationSize])
+	case len(meta) >= baseSize:
+		return release.ByFormat(meta[IncarnationSize+1])
 	}
-	return release.ByFormat(Format(meta))
+	return ""
 }
 
 // HasSerial reports whether the metadata has the serial number of a release. Releases 0.2 to 0.4 publish 1

@@ -13,21 +13,20 @@ import (
 // Each release publishes a prefix of the current metadata.
 func TestPrefixes(t *testing.T) {
 	incarnation, key := NewIncarnation(time.Now()), bytes.Repeat([]byte{7}, PacketKeySize)
-	full := append(Encode(incarnation, 4), key...)
+	full := append(Encode(incarnation), key...)
 	for _, tt := range []struct {
 		size             int
 		incarnation, key []byte
-		format           uint8
-	}{{0, nil, nil, 0}, {16, nil, nil, 0}, {17, incarnation, nil, 0}, {18, incarnation, nil, 4}, {49, incarnation, nil, 4}, {50, incarnation, key, 4}} {
+	}{{0, nil, nil}, {16, nil, nil}, {17, incarnation, nil}, {18, incarnation, nil}, {49, incarnation, nil}, {50, incarnation, key}} {
 		b := full[:tt.size]
-		if !bytes.Equal(Incarnation(b), tt.incarnation) || !bytes.Equal(PacketKey(b), tt.key) || Format(b) != tt.format {
-			t.Errorf("%d bytes: got %v, %v, %d; want %v, %v, %d", tt.size, Incarnation(b), PacketKey(b), Format(b), tt.incarnation, tt.key, tt.format)
+		if !bytes.Equal(Incarnation(b), tt.incarnation) || !bytes.Equal(PacketKey(b), tt.key) {
+			t.Errorf("%d bytes: got %v, %v; want %v, %v", tt.size, Incarnation(b), PacketKey(b), tt.incarnation, tt.key)
 		}
 	}
 }
 
 func TestDetails(t *testing.T) {
-	base := Encode(NewIncarnation(time.Now()), 4)
+	base := Encode(NewIncarnation(time.Now()))
 	for _, key := range [][]byte{nil, bytes.Repeat([]byte{7}, PacketKeySize)} {
 		for size := range 65 {
 			want := Details{Zone: strings.Repeat("z", size), Routes: true}
@@ -38,8 +37,8 @@ func TestDetails(t *testing.T) {
 				want.After = 1 << 60
 			}
 			b := Complete(base, key, want)
-			if got := DetailsOf(b); !reflect.DeepEqual(got, want) || !bytes.Equal(PacketKey(b), key) || Format(b) != 4 {
-				t.Errorf("got %+v, key %v, format %d; want %+v, %v, 4", got, PacketKey(b), Format(b), want, key)
+			if got := DetailsOf(b); !reflect.DeepEqual(got, want) || !bytes.Equal(PacketKey(b), key) {
+				t.Errorf("got %+v, key %v; want %+v, %v", got, PacketKey(b), want, key)
 			}
 			if key == nil && size < 30 && len(b) >= baseSize+PacketKeySize {
 				t.Errorf("release 81a32fe would find a packet key next to a zone of %d bytes", size)
@@ -57,34 +56,30 @@ func TestRelease(t *testing.T) {
 	for _, tt := range []struct {
 		meta    []byte
 		release string
-		format  uint8
 	}{
-		{nil, "", 0},
-		{with(), "0.1", 0},
-		{with(1, 5), "0.2", 5},
-		{with(1, 7), "0.3", 7},
-		{with(1, 8), "0.4", 8},
-		{with(1, 0), "", 0}, // Config.Format was not set
-		{with(5, 9), "0.5", 8},
-		{with(6, 9), "0.6", 8},
-		{with(7, 9), "0.7", 8},
-		{with(8, 9), "0.8", 8},
-		{with(9, 9), "0.9", 8},
-		{with(10, 9), "0.10", 8},
-		{with(11, 9), "0.11", 8},
-		{with(12, 9), "0.12", 8},
-		{with(13, 9), "0.13", 8},
-		{with(release.Serial+1, 9), ">" + release.Current, 8},
-		{Encode(incarnation, 0), release.Current, 0},
-		{Encode(incarnation, 7), release.Current, 7},
-		{Encode(incarnation, 8), release.Current, 8},
-		{Encode(incarnation, 9), release.Current, 9},
+		{nil, ""},
+		{with(), "0.1"},
+		{with(1, 5), "0.2"},
+		{with(1, 7), "0.3"},
+		{with(1, 8), "0.4"},
+		{with(1, 0), ""}, // an unknown format
+		{with(5, 9), "0.5"},
+		{with(6, 9), "0.6"},
+		{with(7, 9), "0.7"},
+		{with(8, 9), "0.8"},
+		{with(9, 9), "0.9"},
+		{with(10, 9), "0.10"},
+		{with(11, 9), "0.11"},
+		{with(12, 9), "0.12"},
+		{with(13, 9), "0.13"},
+		{with(release.Serial+1, 9), ">" + release.Current},
+		{Encode(incarnation), release.Current},
 	} {
-		if got, format := Release(tt.meta), Format(tt.meta); got != tt.release || format != tt.format {
-			t.Errorf("%x: got release %q and format %d, want %q and %d", tt.meta, got, format, tt.release, tt.format)
+		if got := Release(tt.meta); got != tt.release {
+			t.Errorf("%x: got release %q, want %q", tt.meta, got, tt.release)
 		}
 	}
-	if format := Encode(incarnation, 8)[IncarnationSize+1]; format <= 8 {
-		t.Errorf("release 0.4 reads format %d, and would not list this release as a later one", format)
+	if mark := Encode(incarnation)[IncarnationSize+1]; mark != 11 {
+		t.Errorf("the format mark is %d, but release 0.13 expects 11 for wire version 15", mark)
 	}
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
@@ -139,7 +138,7 @@ func (c *cluster) connect(node gossip.Config) (transport.Transport, error) {
 	self := c.addr(node.Name)
 	cfg := swim.Config{
 		Name: node.Name, Bind: self.String(), RemoveAfter: node.RemoveAfter, Logger: node.Logger,
-		Format: uint8(message.Formats - 1), MaxStream: 16 << 20,
+		MaxStream: 16 << 20,
 	}
 	for _, seed := range c.seeds {
 		cfg.Join = append(cfg.Join, c.addr(seed).String())

@@ -19,7 +19,6 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -265,7 +264,7 @@ func (d *deployment) startNode(ctx context.Context, s *server) (*gossip.Node, er
 
 	swimConfig := swim.Config{
 		Name: m.name, Bind: m.addr.String(), Key: bytes.Repeat([]byte{7}, 32), RemoveAfter: checklistRemoveAfter,
-		Format: uint8(message.Formats - 1), MaxStream: 16 << 20, Logger: logger.With("node", m.name),
+		MaxStream: 16 << 20, Logger: logger.With("node", m.name),
 	}
 	if d.discovers {
 		swimConfig.Discover = d.discover

@@ -16,7 +16,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	nodehook "github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
 )
@@ -49,7 +48,7 @@ func (p *process) start() error {
 	p.host.onClose = func() { h.edit(func(now moment) { p.ended = min(p.ended, now); p.joined.close(now) }) }
 	hooks := testhook.HooksOf(&p.cfg)
 	hooks.Listen, hooks.Dial = p.host.listen, p.host.dial
-	p.cfg.Name, p.cfg.Bind, p.cfg.Format, p.cfg.MaxStream = p.name, p.addr.String(), uint8(message.Formats-1), 16<<20
+	p.cfg.Name, p.cfg.Bind, p.cfg.MaxStream = p.name, p.addr.String(), 16<<20
 	p.metadata = p.id + "/0"
 	if *historyFlag {
 		p.cfg.Logger = slog.New(slog.NewTextHandler(p, nil))
