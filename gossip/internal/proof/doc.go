@@ -1,7 +1,6 @@
 // Package proof signs and verifies updates in batches, so that a node can check who wrote an update
-// even if another node relayed it. This package is an implementation detail: its API stays compatible,
-// but applications should not need it. They set gossip.Config.Sign and Verify, usually with package
-// signing.
+// even if another node relayed it. Applications set gossip.Config.Sign and Verify, usually with
+// package signing.
 //
 // Signing takes much longer than a write. An [Author] therefore builds a Merkle tree of up to 1,024
 // updates that leave in one message, and signs only its root. A receiver that has the whole batch

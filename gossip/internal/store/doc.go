@@ -1,6 +1,5 @@
 // Package store implements crash-safe storage for a node's state: a snapshot, and a log of the changes
-// since then. This package is an implementation detail: its API stays compatible, but applications
-// should not need it. They set gossip.Config.Dir (see [Persistence]).
+// since then. Applications set gossip.Config.Dir (see [Persistence]).
 //
 // The package starts no goroutines, reads no clock, and accesses its directory through the [Files]
 // interface. Package disk runs a store on a real file system, package storetest simulates a faulty

@@ -1,7 +1,6 @@
 // Package disk runs a [store.Store] in a directory of the file system. It adds group commit,
-// background snapshots, retries after disk errors, and a lock that keeps other processes out. This
-// package is an implementation detail: its API stays compatible, but applications should not need it.
-// They set gossip.Config.Dir (see [Persistence]).
+// background snapshots, retries after disk errors, and a lock that keeps other processes out.
+// Applications set gossip.Config.Dir (see [Persistence]).
 //
 //	s, err := disk.Open(dir, disk.Config{State: state}, load)
 //	if err != nil {

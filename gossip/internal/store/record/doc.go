@@ -1,6 +1,4 @@
 // Package record defines the records in which a node's state is stored, and encodes and decodes them.
-// This package is an implementation detail: its API stays compatible, but applications should not need
-// it.
 //
 // A [Changes] value holds the changes made by one call into the engine, or one part of a snapshot.
 // To rebuild the state, apply a snapshot and then all changes since it started, in order. For each
