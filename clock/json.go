@@ -48,8 +48,8 @@ func (v *Vector) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// dotsJSON is an object rather than an array, because releases up to 0.8 write every list as {},
-// and accept only an object.
+// dotsJSON is an object rather than an array, because programs have stored lists in this form,
+// and an empty one as {}.
 type dotsJSON struct {
 	Dots []dotJSON `json:",omitempty"`
 }

@@ -1,6 +1,6 @@
 // Package flowcontrol decides how fast each node may write, so that a cluster does not accept more
-// updates than gossip can carry. This package is an implementation detail: its API stays compatible,
-// but applications should not need it.
+// updates than gossip can carry. This package is an implementation detail: applications should not
+// need it, and apart from what its examples show, its API is not stable.
 //
 // It implements section 4 of van Renesse, Dumitriu, Gough, and Thomas, "Efficient Reconciliation
 // and Flow Control for Anti-Entropy Protocols" (LADIS 2008), called "the paper" here. The package

@@ -16,8 +16,8 @@ type repairingHost struct {
 	first *testhost.Host
 }
 
-func (h repairingHost) Lineage() clock.Dot {
-	return clock.Dot{Replica: h.first.Replica, Version: h.first.Version + h.Next()}
+func (h repairingHost) Lineage(next clock.Dot) clock.Dot {
+	return clock.Dot{Replica: h.first.Replica, Version: h.first.Version + next.Version}
 }
 
 func (h repairingHost) Write(ctx context.Context, wait bool, f func(*model.Tx) error) error {

@@ -181,9 +181,6 @@ func TestCounterDetached(t *testing.T) {
 	if err := m.Bind(h); err == nil {
 		t.Error("second Bind succeeded, want an error")
 	}
-	if err := new(model.Counter).Bind(struct{ model.Host }{h}); err == nil {
-		t.Error("Bind to a host without Self succeeded, want an error")
-	}
 }
 
 // A deleted counter exists again after a later or concurrent addition.

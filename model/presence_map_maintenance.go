@@ -29,7 +29,7 @@ func (t *presenceTable) goneProcesses() (gone []*processEntries) {
 		}
 	}
 	reader := t.host.RLock()
-	examine(t.processesOf(t.members.self.Self().Node))
+	examine(t.processesOf(t.host.Self().Node))
 	left := t.irregular.Len()
 	t.host.RUnlock(reader)
 	for left > 0 {
@@ -46,7 +46,7 @@ func (t *presenceTable) goneProcesses() (gone []*processEntries) {
 // mustFree is like membership.mustFree, but also covers the earlier processes of this node. Their values
 // can have the current epoch, if this process has reissued them from its store.
 func (t *presenceTable) mustFree(tx *Tx, p *processEntries) bool {
-	if self := t.members.self.Self(); p.process.Node == self.Node {
+	if self := t.host.Self(); p.process.Node == self.Node {
 		return !t.isOwn(p) && p.epoch <= self.Epoch
 	}
 	return t.members.mustFree(tx, p.process, p.heard)
@@ -81,7 +81,7 @@ func (t *presenceTable) free(ctx context.Context, gone []*processEntries) error 
 // sets its entries before Tend has run, and would otherwise find the quota used up by its predecessor.
 func (t *presenceTable) makeRoom(tx *Tx) {
 	for _, p := range t.processesOf(t.own.Node) {
-		if t.mustFree(tx, p) && !t.isPresent(p) {
+		if t.mustFree(tx, p) && !p.present {
 			freePage(tx, p, math.MaxInt)
 			return
 		}
@@ -131,7 +131,7 @@ func (t *presenceTable) restore(ctx context.Context) error {
 // isFreedBySuccessor reports whether a later incarnation of this node has freed u. That incarnation would free
 // it again, so u is not restored unless this process takes a later epoch.
 func (t *presenceTable) isFreedBySuccessor(u *Update) bool {
-	self := t.members.self.Self()
+	self := t.host.Self()
 	winner := t.retained.Get(keyOf(u))
 	return winner != nil && winner.Replica.Node == self.Node && winner.Replica.Epoch > self.Epoch
 }

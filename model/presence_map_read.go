@@ -8,14 +8,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// isPresent reports whether the entries of p are shown. The caller must hold the lock.
-func (t *presenceTable) isPresent(p *processEntries) bool {
-	if t.members.polled {
-		return t.members.standing(p.process, p.heard).IsPresent()
-	}
-	return p.present
-}
-
 // count returns the number of entries of present processes. It is exact unless several of them belong to one
 // node, and so may share slots.
 func (t *presenceTable) count() (entries int, exact bool) {
@@ -24,7 +16,7 @@ func (t *presenceTable) count() (entries int, exact bool) {
 	for n := range t.irregular.All() { // order: the result is a sum
 		present := 0
 		for _, p := range n.processes {
-			if t.isPresent(p) {
+			if p.present {
 				present++
 			} else {
 				entries -= p.values.Len()
@@ -41,7 +33,7 @@ func (t *presenceTable) count() (entries int, exact bool) {
 func (t *presenceTable) readSlot(slot string) (*Update, bool) {
 	key, node, _ := splitSlot(slot)
 	for _, p := range t.processesOf(node) {
-		if u := p.values.Get(key); u != nil && t.isPresent(p) {
+		if u := p.values.Get(key); u != nil && p.present {
 			return u, true
 		}
 	}
@@ -67,7 +59,7 @@ func (t *presenceTable) readKey(key string) []*Update {
 func (t *presenceTable) visibleValues(k *keyEntries) []*Update {
 	found := make([]*Update, 0, len(k.entries))
 	for _, e := range k.entries {
-		if t.isPresent(e.owner) {
+		if e.owner.present {
 			found = append(found, e.value)
 		}
 	}
@@ -92,7 +84,7 @@ type processSnapshot = snapshot[Update, entryKeyer, *Update]
 func (t *presenceTable) openProcesses(node string) (snapshots []*processSnapshot) {
 	defer t.host.RUnlock(t.host.RLock())
 	for _, p := range t.processesOf(node) {
-		if !t.isPresent(p) {
+		if !p.present {
 			continue
 		}
 		s := &processSnapshot{
@@ -137,7 +129,7 @@ func (s *presenceMapSnapshot) open() {
 	s.hidden = make(map[*processEntries]bool, s.table.irregular.Len())
 	for n := range s.table.irregular.All() { // order: the result is a set
 		for _, p := range n.processes {
-			s.hidden[p] = !s.table.isPresent(p)
+			s.hidden[p] = !p.present
 		}
 	}
 }

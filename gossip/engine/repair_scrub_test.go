@@ -243,6 +243,8 @@ type scriptedHost struct {
 
 func (h *scriptedHost) Self() clock.Replica { return h.e.Self() }
 
+func (h *scriptedHost) Next() clock.Version { return h.e.LastVersion() + 1 }
+
 func (h *scriptedHost) Write(_ context.Context, _ bool, f func(*model.Tx) error) error {
 	var tx model.Tx
 	if err := f(&tx); err != nil {

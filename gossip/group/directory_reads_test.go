@@ -23,6 +23,10 @@ func (h reissuingHost) RLock() int {
 
 func (reissuingHost) RUnlock(int) {}
 
+func (h reissuingHost) Attached() model.Model { return h.directory }
+
+func (reissuingHost) Seed() uint64 { return 0 }
+
 func TestDirectoryWaitsForReissuedEntry(t *testing.T) {
 	const key, emptyEntry = "g\x00a", "\x80"
 	u := &model.Update{Key: []byte(key), Value: []byte(emptyEntry)}

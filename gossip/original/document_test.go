@@ -8,18 +8,22 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/driver"
 )
 
 // fakeHost applies writes directly to a model, without a node.
 type fakeHost struct {
-	model.Host
+	driver.HostDefaults
 	model   model.Model
 	updates []*model.Update
 }
 
 func (h *fakeHost) Self() clock.Replica { return clock.Replica{Node: "b", Epoch: 1} }
+func (h *fakeHost) Next() clock.Version { return clock.Version(len(h.updates) + 1) }
 func (h *fakeHost) RLock() int          { return 0 }
 func (h *fakeHost) RUnlock(int)         {}
+
+func (*fakeHost) Watch(context.Context, model.Watcher) func(func() bool) { panic("unexpected Watch") }
 
 func (h *fakeHost) Write(_ context.Context, _ bool, f func(*model.Tx) error) error {
 	var tx model.Tx
@@ -27,7 +31,7 @@ func (h *fakeHost) Write(_ context.Context, _ bool, f func(*model.Tx) error) err
 		return err
 	}
 	for _, d := range tx.Drafts() {
-		u := d.Update(clock.Dot{Replica: h.Self(), Version: clock.Version(len(h.updates) + 1)}, 1, "s")
+		u := d.Update(clock.Dot{Replica: h.Self(), Version: h.Next()}, 1, "s")
 		h.updates = append(h.updates, u)
 		h.model.Apply(u)
 	}

@@ -44,7 +44,7 @@ func (s *Sim) setPeer(at, peer *Node, state engine.PeerState) {
 	if state == engine.PeerRemoved && peer.membership() == engine.PeerRemoved {
 		at.engine.NoteLeft(at.Clock(), peer.name)
 	}
-	at.notifyMemberWatchers(peer.name)
+	at.notifyStanding(peer.name)
 	at.reschedule()
 	s.updateLinks()
 }
@@ -182,6 +182,7 @@ func (n *Node) Sync(with *Node, open bool) {
 		if open {
 			at.peers[peer] = peerView{engine.PeerAlive, at.Clock()}
 		}
+		at.notifyStanding(peer.name)
 		living, others := peer.engine.Lives()
 		at.engine.Hear(append(living, others...))
 		at.engine.SetGuest(at.Clock(), peer.name, open)
@@ -207,6 +208,7 @@ func (n *Node) Follow(upstream *Node, open bool) {
 		if open {
 			p[0].peers[p[1]] = peerView{engine.PeerRemoved, p[0].Clock()} // messages are delivered, but it is not a member
 		}
+		p[0].notifyStanding(p[1].name)
 	}
 	upstream.engine.SetFollower(n.name, open)
 	if open {

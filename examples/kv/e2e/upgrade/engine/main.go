@@ -72,8 +72,10 @@ type node struct {
 // host is a model.Host without locking, which is safe because the process has only one goroutine.
 type host struct{ model.Host }
 
-func (host) RLock() int  { return 0 }
-func (host) RUnlock(int) {}
+func (host) RLock() int            { return 0 }
+func (host) RUnlock(int)           {}
+func (host) Attached() model.Model { return nil }
+func (host) Seed() uint64          { return 0 }
 
 func main() {
 	n := &node{codec: wire.New("upgrade"), keys: &model.Map[string]{}, rand: rand.New(rand.NewSource(1))}
