@@ -42,8 +42,8 @@ func (w withReleases) Members() ([]transport.Member, <-chan struct{}) {
 }
 
 // joinBeside returns a transport for the node "new", whose peers run the given releases and never
-// answer.
-func joinBeside(t *testing.T, network *memnet.Network, releases map[string]string) transport.Transport {
+// answer. It also returns the packets that the peer "old" receives.
+func joinBeside(t *testing.T, network *memnet.Network, releases map[string]string) (tr transport.Transport, toOld <-chan transport.Packet) {
 	t.Helper()
 	join := func(name string) *memnet.Endpoint {
 		endpoint, err := network.Join(name)
@@ -52,9 +52,11 @@ func joinBeside(t *testing.T, network *memnet.Network, releases map[string]strin
 		return endpoint
 	}
 	for name := range releases {
-		join(name)
+		if endpoint := join(name); name == "old" {
+			toOld = endpoint.Receive()
+		}
 	}
-	return withReleases{join("new"), releases}
+	return withReleases{join("new"), releases}, toOld
 }
 
 // A node would lose its writes if no peer could receive them, so it does not start among peers that
@@ -72,7 +74,7 @@ func TestStartAmongOldPeers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				tr := joinBeside(t, memnet.New(memnet.Config{}), tt.releases)
+				tr, toOld := joinBeside(t, memnet.New(memnet.Config{}), tt.releases)
 				n, err := gossip.Start(t.Context(), gossip.Config{Name: "new", Transport: tr})
 				if err == nil {
 					defer n.Close()
@@ -85,6 +87,12 @@ func TestStartAmongOldPeers(t *testing.T) {
 				if !tt.refuses && err != nil {
 					t.Errorf("Start = %v, want nil", err)
 				}
+
+				select {
+				case <-toOld:
+				case <-time.After(time.Minute):
+					t.Error("the old peer got no message, so it cannot log the cause")
+				}
 			})
 		})
 	}
@@ -94,7 +102,7 @@ func TestStartAmongOldPeers(t *testing.T) {
 func TestOldMemberIsNamed(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		network := memnet.New(memnet.Config{})
-		tr := joinBeside(t, network, map[string]string{"old": "0.6", "other": "0.13"})
+		tr, _ := joinBeside(t, network, map[string]string{"old": "0.6", "other": "0.13"})
 		var log fixture.Log
 		n, err := gossip.Start(t.Context(), gossip.Config{Name: "new", Transport: tr, Logger: log.Logger()})
 		fixture.Must(t, err)
