@@ -1,9 +1,8 @@
-// Package stream carries messages between nodes over persistent connections, called links. This
-// package is for extensions, such as a transport of your own.
+// Package stream carries messages between nodes over persistent connections, called links.
 //
-// Package swim uses it for the stream channel, and most programs never import it. It has no notion
-// of membership: the caller dials peers, and hands over incoming connections that begin with the
-// byte [First].
+// Package swim uses it for the stream channel, and package group for the messages of groups. It has
+// no notion of membership: the caller dials peers, and hands over incoming connections that begin
+// with the byte [First].
 //
 //	links, err := stream.New(stream.Config{
 //		Name:    "a",

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -38,29 +39,32 @@ type (
 	instance [16]byte // identifies an incarnation of a node
 )
 
-// newNonce returns a random nonce whose last bytes announce features. Release 0.13 needs all of these marks.
+// newNonce returns a nonce that is random except for the marks at its end.
 func newNonce(c *Config) (n nonce) {
 	_, _ = rand.Read(n[:]) // never fails
-	copy(n[nonceBytes-len(heartbeatMark):], heartbeatMark)
-	mark := tlsMark
+	tlsMark := keyMark
 	if c.TLS != nil {
-		mark = certificateMark
+		tlsMark = certificateMark
 	}
-	copy(n[nonceBytes-len(heartbeatMark)-len(mark):], mark)
-	copy(n[patchMarkAt:], patchMark)
+	copy(n[patchMarkAt:], patchMark+tlsMark+heartbeatMark)
 	return n
 }
 
-// Marks that announce TLS support, without and with a certificate. They have the same length, and
-// precede heartbeatMark.
+// A nonce ends with three marks: patchMark, keyMark or certificateMark, and heartbeatMark. This
+// package reads only certificateMark. Release 0.13 reads them all, and without one it does not use
+// patches, TLS, or heartbeats.
 const (
-	tlsMark         = "\x00tls 1k"
+	patchMark       = "\x00hd1"
+	keyMark         = "\x00tls 1k"
 	certificateMark = "\x00tls 1c"
+	heartbeatMark   = "\x00beats 1"
+
+	tlsMarkAt   = nonceBytes - len(heartbeatMark) - len(certificateMark)
+	patchMarkAt = tlsMarkAt - len(patchMark)
 )
 
-func (n nonce) has(mark string) bool {
-	return string(n[nonceBytes-len(heartbeatMark)-len(mark):nonceBytes-len(heartbeatMark)]) == mark
-}
+// hasCertificate reports whether the sender of a nonce has a certificate.
+func (n nonce) hasCertificate() bool { return bytes.HasPrefix(n[tlsMarkAt:], []byte(certificateMark)) }
 
 // hello is the message with which each end identifies itself.
 type hello struct {
@@ -131,7 +135,7 @@ func (hs *handshake) preferredMode() byte {
 // chooseMode returns the mode in which to answer a dialer.
 func (hs *handshake) chooseMode(theirs byte) byte {
 	switch {
-	case hs.cfg.TLS != nil && (theirs == certificateMode || hs.theirs.has(certificateMark)):
+	case hs.cfg.TLS != nil && (theirs == certificateMode || hs.theirs.hasCertificate()):
 		return certificateMode
 	case len(hs.keys.forMode(theirs)) > 0:
 		return theirs
@@ -163,11 +167,11 @@ func (l *Links) handshakeOn(ctx context.Context, c *conn) *handshake {
 
 // dial runs the dialer's side of a handshake. The other end must be peer.
 func (hs *handshake) dial(peer string) (*conn, error) {
-	sealed, err := hs.requestHello()
+	frame, err := hs.requestHello()
 	if err != nil {
 		return nil, err
 	}
-	h, err := hs.checkHello(sealed)
+	h, err := hs.checkHello(frame)
 	if err == nil && !hs.isExpected(peer, h) {
 		return nil, errWrongPeer // send no hello, so that it cannot mistake this node for its own peer
 	}
@@ -200,11 +204,11 @@ func (hs *handshake) isExpected(peer string, h hello) bool {
 func (l *Links) Check(raw net.Conn) error {
 	defer raw.Close()
 	hs := l.newHandshake(raw, true)
-	sealed, err := hs.requestHello()
+	frame, err := hs.requestHello()
 	if err != nil {
 		return err
 	}
-	_, err = hs.checkHello(sealed)
+	_, err = hs.checkHello(frame)
 	return err
 }
 
@@ -230,11 +234,11 @@ func (hs *handshake) requestHello() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	sealed, err := hs.conn.readFrame(maxHello)
+	frame, err := hs.conn.readFrame(maxHello)
 	if secure.IsAlert(err, secure.RemoteAlert) { // the acceptor checks the dialer's certificate last
 		err = wrapTLSError(hs.authError(), err)
 	}
-	return sealed, truncatedAsMalformed(err)
+	return frame, truncatedAsMalformed(err)
 }
 
 // accept runs the acceptor's side of a handshake.

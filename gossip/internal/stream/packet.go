@@ -10,8 +10,8 @@ import (
 )
 
 // A packet is a frame for the caller's own use, in place of a UDP packet. It is not delivered or
-// counted as a message. Earlier releases close a link that carries one, so the caller must know that
-// the receiving process accepts packets.
+// counted as a message. A receiver without Config.DeliverPacket closes a link that carries one, so
+// the caller must know that the receiving process accepts packets.
 
 // packetFlags marks a packet in a frame's length.
 const packetFlags = compressedFlag | heartbeatFlag

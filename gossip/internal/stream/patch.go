@@ -21,11 +21,6 @@ const (
 	slots     = 4
 	patchBits = patchFlag | (slots-1)<<slotShift
 
-	// patchMark announces support for patched frames. It precedes the TLS mark in a nonce.
-	patchMark = "\x00hd1"
-	// patchMarkAt is the offset of patchMark in a nonce.
-	patchMarkAt = nonceBytes - len(heartbeatMark) - len(tlsMark) - len(patchMark)
-
 	newBits      = 3
 	maxNew       = 1<<newBits - 1
 	maxUnchanged = 1<<(8-newBits) - 1
@@ -39,7 +34,7 @@ const (
 )
 
 // SetHeaderFunc makes links send only the bytes in which a small message's header differs from the
-// previous header of its kind, to the peers that support that. It applies to open connections too.
+// previous header of its kind. It applies to open connections too.
 func (l *Links) SetHeaderFunc(f transport.HeaderFunc) { l.headerFunc.Store(&f) }
 
 // findHeader returns the slot and the size of a message's header. The size is 0 if the message is not

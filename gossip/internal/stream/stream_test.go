@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"io"
 	"math/rand"
 	"net"
@@ -46,6 +47,26 @@ func TestHello(t *testing.T) {
 	}
 	if err := quick.Check(check, &quick.Config{Rand: rand.New(rand.NewSource(1))}); err != nil {
 		t.Error(err)
+	}
+}
+
+// Release 0.13 uses patches, TLS, and heartbeats only with a peer whose nonce has these marks.
+func TestNonceMarks(t *testing.T) {
+	const offset = 13
+	for want, cfg := range map[string]*Config{
+		"\x00hd1\x00tls 1k\x00beats 1": {},
+		"\x00hd1\x00tls 1c\x00beats 1": {TLS: new(tls.Config)},
+	} {
+		n := newNonce(cfg)
+		if got := string(n[offset:]); got != want {
+			t.Errorf("the nonce ends with %q, want %q", got, want)
+		}
+		if got := n.hasCertificate(); got != (cfg.TLS != nil) {
+			t.Errorf("hasCertificate = %t for the marks %q", got, want)
+		}
+		if other := newNonce(cfg); other == n {
+			t.Errorf("two nonces are both %x", n)
+		}
 	}
 }
 

@@ -27,7 +27,7 @@ type announcer struct {
 // announce sends this process's announcement to the live members that have not been sent one.
 func (a *announcer) announce() {
 	live, _ := a.roster.Counts()
-	if live > maxAnnounced || !a.publisher.current().Tracks {
+	if live > maxAnnounced {
 		return
 	}
 
@@ -37,9 +37,7 @@ func (a *announcer) announce() {
 	before := a.informed
 	a.informed = map[netip.AddrPort]bool{}
 	for _, p := range a.roster.LivePeers() {
-		// Skip releases without Tracks: with certificates, they reject an unknown node's first
-		// packet.
-		if p.Details.Tracks && !before[p.Addr] {
+		if !before[p.Addr] {
 			_, _ = a.send(packet, p.Node.FullAddress())
 		}
 		a.informed[p.Addr] = true

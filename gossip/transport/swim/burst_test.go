@@ -11,11 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/memberlist"
-
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
 )
 
@@ -60,37 +57,6 @@ func TestBurstOfMembers(t *testing.T) {
 		}
 		time.Sleep(20 * time.Second)
 		checkComplete(slices.Concat(large, small))
-	})
-}
-
-// An earlier release does not ask for member lists after a burst, so a node that knows one gossips about
-// every new member.
-func TestBurstWithEarlierRelease(t *testing.T) {
-	testutil.SkipIfShort(t)
-	t.Parallel()
-	virtual(t, func(t *testing.T, nw network) {
-		startNode := func(name string, seeds ...string) *testNode {
-			cfg := swim.Config{Name: name, Bind: "127.0.0.1:0", Join: seeds}
-			setProbeInterval(&cfg, time.Hour)
-			return start(t, nw.attach(cfg))
-		}
-		seed := startNode("seed")
-		for i := range 90 {
-			startNode(fmt.Sprint("n", i), seed.Addr())
-		}
-		time.Sleep(30 * time.Second)
-
-		current, mixed := startNode("current"), startNode("mixed")
-		mixed.parts.Roster.Join(&memberlist.Node{Name: "0.1", Addr: net.IP{127, 0, 0, 2}, Port: 1, Meta: meta.NewIncarnation(time.Now())}, 1)
-		for _, n := range []*testNode{current, mixed} {
-			if _, err := n.Join(t.Context(), seed.Addr()); err != nil {
-				t.Fatal(err)
-			}
-		}
-		time.Sleep(30 * time.Second)
-		if some, all := current.Counters()["udp_bytes_out"], mixed.Counters()["udp_bytes_out"]; all < 2*some {
-			t.Errorf("a node gossiped %d bytes with an earlier release and %d without, want at least twice as many", all, some)
-		}
 	})
 }
 

@@ -36,10 +36,11 @@ func TestQueries(t *testing.T) {
 		{"no address", queryWith(1, "a"), 1},
 		{"bad address", queryWith(1, "anowhere:1"), 1},
 		{"for another name", queryWith(1, "b127.0.0.1:1"), 0},
-		{"own query", append(append(append(bytes.Clone(pending.nonce), tr.incarnation...), 1), "a127.0.0.1:1q"...), 0},
+		{"own query", append(append(append(bytes.Clone(pending.nonce), tr.incarnation...), 1), "a127.0.0.1:1s"...), 0},
 		{"empty reply", []byte{replyTag}, 1},
+		{"reply without flags", append(fixed(7), replyTag), 1},
 		{"long reply", append(fixed(7), 0, 0, replyTag), 1},
-		{"reply to another query", append(fixed(8), replyTag), 0},
+		{"reply to another query", append(fixed(8), 0, replyTag), 0},
 	} {
 		before := tr.Counters()["reject_malformed"]
 		tr.delegate.NotifyMsg(tt.payload)
@@ -51,11 +52,11 @@ func TestQueries(t *testing.T) {
 		}
 	}
 	for range 2 { // a duplicate must not block
-		tr.delegate.NotifyMsg(append(fixed(7), replyTag))
+		tr.delegate.NotifyMsg(append(fixed(7), 0, replyTag))
 	}
 	if got := <-pending.reply; !bytes.Equal(got.incarnation, fixed(0)[nonceBytes:]) {
 		t.Errorf("reply = %+v, want the incarnation that was sent", got)
 	}
 	tr.conflicts.pending.Store(nil)
-	tr.delegate.NotifyMsg(append(fixed(7), replyTag))
+	tr.delegate.NotifyMsg(append(fixed(7), 0, replyTag))
 }

@@ -173,8 +173,8 @@ func TestReplaced(t *testing.T) {
 	})
 }
 
-// A process of an earlier release replaces another while a peer still lists the old address. The
-// peer's messages arrive over the link that the new process opened.
+// A process replaces another while a peer still lists the old address. The peer's messages arrive
+// over the link that the new process opened.
 func TestSendToReplacedPeer(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, nw network) {
@@ -185,9 +185,8 @@ func TestSendToReplacedPeer(t *testing.T) {
 		await(t, a, "x", transport.Alive)
 		await(t, old, "a", transport.Alive)
 		kill(old)
-		cfg = nw.config("x", a.Addr())
-		legacy(&cfg)
-		replacement := start(t, cfg)
+		replacement := start(t, nw.config("x"))
+		replacement.parts.Roster.Join(a.parts.Memberlist.LocalNode(), 1) // no news reaches a
 		replacement.Link([]string{"a"})
 		testutil.Eventually(t, "they are connected", func() bool { return len(a.Links(nil)) == 1 })
 		for _, ch := range []transport.Channel{transport.Datagram, transport.Stream} {

@@ -1,7 +1,7 @@
 // Package swim is the default transport, for real networks. It uses hashicorp/memberlist for
-// membership and failure detection, UDP for datagrams, and persistent TCP connections (package stream)
-// for stream messages. All three share one port number. This package is for extensions, such as a
-// transport that wraps or tunes the default one.
+// membership and failure detection, UDP for datagrams, and persistent TCP connections for stream
+// messages. All three share one port number. This package is for extensions, such as a transport
+// that wraps or tunes the default one.
 //
 // gossip.Start creates this transport automatically. Call [Start] yourself to change settings that
 // gossip.Config does not expose, such as the sizes of its queues:

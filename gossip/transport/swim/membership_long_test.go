@@ -8,13 +8,13 @@ import (
 )
 
 // In a large cluster, a member that receives no packets is not suspected, even if its TCP replies
-// take longer than ProbeInterval. Each probe of a legacy member needs a new connection. Other members
-// soon receive most probes over existing links.
+// take longer than ProbeInterval. Without detours, each probe needs a new connection. With them, the
+// member soon receives most probes over existing links.
 func TestSlowMember(t *testing.T) {
 	t.Parallel()
-	for _, isLegacy := range []bool{true, false} {
-		t.Run(fmt.Sprint("legacy=", isLegacy), func(t *testing.T) {
-			virtual(t, func(t *testing.T, nw network) { testSlowMember(t, nw, isLegacy) })
+	for _, hasDetours := range []bool{true, false} {
+		t.Run(fmt.Sprint("detours=", hasDetours), func(t *testing.T) {
+			virtual(t, func(t *testing.T, nw network) { testSlowMember(t, nw, hasDetours) })
 		})
 	}
 }

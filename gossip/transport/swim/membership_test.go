@@ -171,7 +171,7 @@ func TestCut(t *testing.T) {
 	})
 }
 
-func testSlowMember(t *testing.T, nw network, isLegacy bool) {
+func testSlowMember(t *testing.T, nw network, hasDetours bool) {
 	const (
 		nodes = 40
 		late  = 600 * time.Millisecond // more than ProbeInterval, and less than the 1.3 s that probes may take
@@ -198,8 +198,8 @@ func testSlowMember(t *testing.T, nw network, isLegacy bool) {
 	cfg.Advertise = front.Addr().String()
 	cfg.Bind = nw.NewAddr().String()
 	rec.wg.Go(func() { rec.relayStreams(slowListener{front, late}, cfg.Bind) })
-	if isLegacy {
-		legacy(&cfg)
+	if !hasDetours {
+		withoutDetours(&cfg)
 	}
 	start(t, cfg)
 	for _, tr := range all {
@@ -215,7 +215,7 @@ func testSlowMember(t *testing.T, nw network, isLegacy bool) {
 			answered++
 		}
 	}
-	if isLegacy && answered < 10 {
+	if !hasDetours && answered < 10 {
 		t.Errorf("answered %d probes over TCP, want at least 10", answered)
 	}
 }
@@ -426,7 +426,7 @@ func TestFalseReportWithLostRefutation(t *testing.T) {
 		}
 		a := start(t, config("a"))
 		cfg := config("b", a.Addr())
-		legacy(&cfg) // without detours, it answers only over TCP
+		withoutDetours(&cfg) // so it answers only over TCP
 		cfg.Cut = func(_, _ string, ch transport.Channel) bool { return ch == transport.Datagram }
 		b := start(t, cfg)
 		await(t, a, "b", transport.Alive)

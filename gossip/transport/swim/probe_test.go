@@ -68,7 +68,7 @@ func TestIndirectAnswerPreventsSuspicion(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, nw network) {
 		cfg := nw.defaults("a")
-		legacy(&cfg) // a detour would answer the probe too
+		withoutDetours(&cfg) // a detour would answer the probe too
 		a := start(t, cfg)
 		b := start(t, nw.defaults("b", a.Addr()))
 		c := start(t, nw.defaults("c", a.Addr()))

@@ -15,7 +15,6 @@ type tenure struct {
 	settled     bool // it has started, and has had a peer or serves alone, so clients may depend on it
 	returned    bool // it was suspended or cut off around or after the time the other one started
 	successor   bool // during Start, it superseded the other one or a later one
-	defers      bool // it yields to a successor; earlier releases do not
 
 	// These fields are not reported. They come from the two processes' announcements, if known.
 	supersedes, superseded bool // it supersedes the other one, or the other one supersedes it
@@ -38,8 +37,7 @@ func (s tenure) yieldsTo(other tenure) bool {
 
 // replaces reports whether this process has taken the place of an earlier one.
 func (s tenure) replaces(earlier tenure) bool {
-	handedOver := s.successor && earlier.defers
-	return s.settled && (earlier.returned || handedOver)
+	return s.settled && (earlier.returned || s.successor)
 }
 
 const (
@@ -140,7 +138,6 @@ func (t *tenureTracker) towardLocked(now time.Time, own, other []byte) tenure {
 		settled:     t.started && t.serving && !t.yielded,
 		returned:    !t.away.IsZero() && since.Sub(t.away) < clockMargin,
 		successor:   t.process.Supersedes(meta.Process{Incarnation: meta.IDOf(other)}),
-		defers:      true,
 	}
 }
 
@@ -158,11 +155,13 @@ const (
 	flagSettled   = 1 << 0
 	flagReturned  = 1 << 1
 	flagSuccessor = 1 << 2
-	flagDefers    = 1 << 3
+	// flagDefers is always set. Release 0.13 counts only on a process with this flag to yield to its
+	// successor.
+	flagDefers = 1 << 3
 )
 
 func (s tenure) encode() []byte {
-	flags := byte(0)
+	flags := byte(flagDefers)
 	if s.settled {
 		flags |= flagSettled
 	}
@@ -172,22 +171,20 @@ func (s tenure) encode() []byte {
 	if s.successor {
 		flags |= flagSuccessor
 	}
-	if s.defers {
-		flags |= flagDefers
-	}
 	return append(bytes.Clone(s.incarnation), flags)
 }
 
-// decodeTenure parses a reply. Replies from a release without tenures have no flags.
+// decodeTenure parses a reply.
 func decodeTenure(b []byte) (s tenure, ok bool) {
-	if len(b) != meta.IncarnationSize && len(b) != meta.IncarnationSize+1 {
+	if len(b) != meta.IncarnationSize+1 {
 		return tenure{}, false
 	}
-	s.incarnation = bytes.Clone(b[:meta.IncarnationSize])
-	if len(b) > meta.IncarnationSize {
-		flags := b[meta.IncarnationSize]
-		s.settled, s.returned = flags&flagSettled != 0, flags&flagReturned != 0
-		s.successor, s.defers = flags&flagSuccessor != 0, flags&flagDefers != 0
-	}
-	return s, true
+
+	flags := b[meta.IncarnationSize]
+	return tenure{
+		incarnation: bytes.Clone(b[:meta.IncarnationSize]),
+		settled:     flags&flagSettled != 0,
+		returned:    flags&flagReturned != 0,
+		successor:   flags&flagSuccessor != 0,
+	}, true
 }

@@ -16,16 +16,14 @@ import (
 func TestTenure(t *testing.T) {
 	earlier, later := bytes.Repeat([]byte{1}, meta.IncarnationSize), bytes.Repeat([]byte{2}, meta.IncarnationSize)
 	with := func(incarnation []byte, flags int) tenure {
-		return tenure{incarnation, flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0, false, false}
+		return tenure{incarnation, flags&1 != 0, flags&2 != 0, flags&4 != 0, false, false}
 	}
-	for flags := range 256 {
-		a, b := with(earlier, flags), with(later, flags>>4)
+	for flags := range 64 {
+		a, b := with(earlier, flags), with(later, flags>>3)
 		if a.yieldsTo(b) == b.yieldsTo(a) {
 			t.Errorf("%+v and %+v: yieldsTo = %v at both ends, want exactly one to yield", a, b, a.yieldsTo(b))
 		}
-		// An earlier release sets neither of the last two flags, and ignores them in an answer.
-		released := !a.successor && !a.defers || !b.successor && !b.defers
-		if replaced := a.returned && b.settled; released && a.yieldsTo(b) != replaced {
+		if replaced := b.settled && (a.returned || b.successor); a.yieldsTo(b) != replaced {
 			t.Errorf("the earlier %+v yields to %+v: %v, want %v", a, b, !replaced, replaced)
 		}
 		if got, ok := decodeTenure(a.encode()); !ok || !reflect.DeepEqual(got, a) {
@@ -34,6 +32,14 @@ func TestTenure(t *testing.T) {
 		if a.supersedes, b.superseded = true, true; a.yieldsTo(b) == b.yieldsTo(a) {
 			t.Errorf("%+v and %+v: yieldsTo = %v at both ends, want exactly one to yield", a, b, a.yieldsTo(b))
 		}
+	}
+}
+
+// Release 0.13 expects a process to yield to its successor only if its reply has the flag 8.
+func TestTenureHasFlagDefers(t *testing.T) {
+	reply := tenure{incarnation: make([]byte, meta.IncarnationSize)}.encode()
+	if flags := reply[meta.IncarnationSize]; flags != 8 {
+		t.Errorf("an empty tenure has the flags %d, want 8", flags)
 	}
 }
 

@@ -1,14 +1,17 @@
 // Package meta encodes the metadata that a node publishes through memberlist:
 //
-//	incarnation (16 bytes), release (1), format (1), packet key (32, only with certificates),
+//	incarnation (16 bytes), release (1), format (1), optionally padding (32),
 //	details: flags (1), the zone and each relay after its length (1), optionally 255 and After (8)
 //
 // An incarnation identifies a process. It consists of the start time and 8 random bytes, so
-// [bytes.Compare] tells which of two processes with the same name started later. Earlier releases
-// publish only a prefix of these fields.
+// [bytes.Compare] tells which of two processes with the same name started later.
 //
-// Release 0.2 takes any 32 bytes after the format for a packet key. If a node has no key and its
-// details are that long, random bytes therefore take the key's place, and a flag says so.
+// The padding shows that the node has a certificate. Its contents are ignored. A reader takes any 32
+// bytes after the format for padding, so a node without a certificate also adds it if its details are
+// that long, and sets a flag that says so.
+//
+// A plain memberlist node has none of these fields. The releases that a node refuses publish only a
+// prefix of them, from which [Release] can still name them.
 package meta
 
 import (
@@ -25,10 +28,10 @@ import (
 // Field sizes, in bytes.
 const (
 	IncarnationSize = 16
-	PacketKeySize   = 32
+	paddingSize     = 32
 )
 
-// baseSize is the length of the metadata without a packet key.
+// baseSize is the length of the metadata without padding and details.
 const baseSize = IncarnationSize + 2
 
 // NewIncarnation returns a new incarnation for a process that starts at the given time.
@@ -53,8 +56,8 @@ func Encode(incarnation []byte) []byte {
 	return append(bytes.Clone(incarnation), release.Serial, formatMark)
 }
 
-// Incarnation returns the incarnation in a node's metadata. It returns nil for nodes of a release
-// that does not support recipient marks, heartbeats, or tenures.
+// Incarnation returns the incarnation in a node's metadata. It returns nil for a plain memberlist
+// node, and for a refused node of release 0.1, because neither accepts recipient marks.
 func Incarnation(meta []byte) []byte {
 	if len(meta) <= IncarnationSize {
 		return nil
@@ -67,7 +70,7 @@ func Release(meta []byte) string {
 	switch {
 	case len(meta) == IncarnationSize:
 		return release.BySerial(1)
-	case HasSerial(meta):
+	case hasSerial(meta):
 		return release.BySerial(meta[IncarnationSize])
 	case len(meta) >= baseSize:
 		return release.ByFormat(meta[IncarnationSize+1])
@@ -75,31 +78,30 @@ func Release(meta []byte) string {
 	return ""
 }
 
-// HasSerial reports whether the metadata has the serial number of a release. Releases 0.2 to 0.4 publish 1
+// hasSerial reports whether the metadata has the serial number of a release. Releases 0.2 to 0.4 publish 1
 // in its place.
-func HasSerial(meta []byte) bool {
+func hasSerial(meta []byte) bool {
 	return len(meta) > IncarnationSize && meta[IncarnationSize] >= release.FirstSerial
 }
 
-// PacketKey returns the packet key in a node's metadata, or nil.
-func PacketKey(meta []byte) []byte {
-	key, details := split(meta)
-	if len(details) > 0 && details[0]&flagFiller != 0 {
-		return nil
-	}
-	return key
+// HasCertificate reports whether the node that published the metadata has a certificate.
+func HasCertificate(meta []byte) bool {
+	isPadded, details := split(meta)
+	isDisclaimed := len(details) > 0 && details[0]&flagNoCertificate != 0
+	return isPadded && !isDisclaimed
 }
 
-// split returns the field for the packet key, if there is one, and the encoded details.
-func split(meta []byte) (key, details []byte) {
+// split reports whether the metadata has padding, and returns the encoded details.
+func split(meta []byte) (isPadded bool, details []byte) {
 	rest := meta[min(len(meta), baseSize):]
-	if len(rest) < PacketKeySize {
-		return nil, rest
+	if len(rest) < paddingSize {
+		return false, rest
 	}
-	return rest[:PacketKeySize], rest[PacketKeySize:]
+	return true, rest[paddingSize:]
 }
 
-// Details is the part of a node's metadata that earlier releases ignore.
+// Details is the part of a node's metadata that can change while it runs. A plain memberlist node has
+// the zero value.
 type Details struct {
 	Zone     string
 	Routes   bool     // the node accepts packets over links, and control packets
@@ -114,14 +116,14 @@ type Details struct {
 const MaxRelays = 2
 
 const (
-	flagFiller = 1 << iota // the field for the packet key holds no key
+	flagNoCertificate = 1 << iota // the padding does not stand for a certificate
 	flagRoutes
 	flagLacksUDP
 	flagTracks
 	flagCalls
 )
 
-// afterMark precedes Details.After. To earlier releases, it is the length of a truncated relay.
+// afterMark precedes Details.After. As the length of a relay, it would exceed the remaining bytes.
 const afterMark = 255
 
 // Encode returns the encoding of d.
@@ -149,16 +151,17 @@ func (d Details) Encode() []byte {
 	return b
 }
 
-// Complete returns a node's metadata, given the result of [Encode] and the packet key, which may be
-// nil.
-func Complete(base, key []byte, d Details) []byte {
+// Complete returns a node's metadata, given the result of [Encode].
+func Complete(base []byte, hasCertificate bool, d Details) []byte {
 	details := d.Encode()
-	if key == nil && len(details) >= PacketKeySize {
-		key = make([]byte, PacketKeySize)
-		_, _ = rand.Read(key) // never fails
-		details[0] |= flagFiller
+	if !hasCertificate && len(details) < paddingSize {
+		return slices.Concat(base, details)
 	}
-	return slices.Concat(base, key, details)
+
+	if !hasCertificate {
+		details[0] |= flagNoCertificate
+	}
+	return slices.Concat(base, make([]byte, paddingSize), details)
 }
 
 // DetailsOf returns the details in a node's metadata. Missing and truncated fields are zero.

@@ -10,38 +10,42 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/release"
 )
 
-// Each release publishes a prefix of the current metadata.
+// Any prefix of the metadata can be read. Refused releases publish one.
 func TestPrefixes(t *testing.T) {
-	incarnation, key := NewIncarnation(time.Now()), bytes.Repeat([]byte{7}, PacketKeySize)
-	full := append(Encode(incarnation), key...)
+	incarnation := NewIncarnation(time.Now())
+	full := append(Encode(incarnation), bytes.Repeat([]byte{7}, paddingSize)...)
 	for _, tt := range []struct {
-		size             int
-		incarnation, key []byte
-	}{{0, nil, nil}, {16, nil, nil}, {17, incarnation, nil}, {18, incarnation, nil}, {49, incarnation, nil}, {50, incarnation, key}} {
+		size        int
+		incarnation []byte
+		certified   bool
+	}{
+		{0, nil, false}, {16, nil, false}, {17, incarnation, false},
+		{18, incarnation, false}, {49, incarnation, false}, {50, incarnation, true},
+	} {
 		b := full[:tt.size]
-		if !bytes.Equal(Incarnation(b), tt.incarnation) || !bytes.Equal(PacketKey(b), tt.key) {
-			t.Errorf("%d bytes: got %v, %v; want %v, %v", tt.size, Incarnation(b), PacketKey(b), tt.incarnation, tt.key)
+		if !bytes.Equal(Incarnation(b), tt.incarnation) || HasCertificate(b) != tt.certified {
+			t.Errorf("%d bytes: got %v, %t; want %v, %t", tt.size, Incarnation(b), HasCertificate(b), tt.incarnation, tt.certified)
 		}
 	}
 }
 
 func TestDetails(t *testing.T) {
 	base := Encode(NewIncarnation(time.Now()))
-	for _, key := range [][]byte{nil, bytes.Repeat([]byte{7}, PacketKeySize)} {
+	for _, certified := range []bool{false, true} {
 		for size := range 65 {
-			want := Details{Zone: strings.Repeat("z", size), Routes: true}
+			want := Details{Zone: strings.Repeat("z", size), Routes: true, Tracks: true}
 			if size >= 30 && size%2 == 0 {
 				want.LacksUDP, want.Relays = true, []string{"a", strings.Repeat("b", 128)}
 			}
-			if want.Tracks = true; size > 30 && size%3 == 0 {
+			if size > 30 && size%3 == 0 {
 				want.After = 1 << 60
 			}
-			b := Complete(base, key, want)
-			if got := DetailsOf(b); !reflect.DeepEqual(got, want) || !bytes.Equal(PacketKey(b), key) {
-				t.Errorf("got %+v, key %v; want %+v, %v", got, PacketKey(b), want, key)
+			b := Complete(base, certified, want)
+			if got := DetailsOf(b); !reflect.DeepEqual(got, want) || HasCertificate(b) != certified {
+				t.Errorf("got %+v, certificate %t; want %+v, %t", got, HasCertificate(b), want, certified)
 			}
-			if key == nil && size < 30 && len(b) >= baseSize+PacketKeySize {
-				t.Errorf("release 81a32fe would find a packet key next to a zone of %d bytes", size)
+			if !certified && size < 30 && len(b) >= baseSize+paddingSize {
+				t.Errorf("the metadata has %d bytes with a zone of %d, want no padding", len(b), size)
 			}
 			for n := range b {
 				DetailsOf(b[:n]) // must not panic

@@ -13,7 +13,7 @@ type Process struct {
 	Incarnation [IncarnationSize]byte
 	// After is the highest rank that the process supersedes, or 0.
 	After uint64
-	// Tracks is false for earlier releases, which never supersede a process.
+	// Tracks is false for a plain memberlist node, which never supersedes a process.
 	Tracks bool
 }
 
@@ -23,7 +23,7 @@ func ProcessOf(meta []byte) Process {
 	return Process{Incarnation: IDOf(meta), After: d.After, Tracks: d.Tracks}
 }
 
-// IDOf returns the Incarnation of [ProcessOf]. Unlike [Incarnation], it works for all releases.
+// IDOf returns the Incarnation of [ProcessOf]. Unlike [Incarnation], it returns zeros if there is none.
 func IDOf(meta []byte) (incarnation [IncarnationSize]byte) {
 	if len(meta) >= IncarnationSize {
 		incarnation = [IncarnationSize]byte(meta)

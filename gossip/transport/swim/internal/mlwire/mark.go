@@ -18,7 +18,7 @@ import (
 // In a packet, the mark replaces memberlist's checksum, so it takes no extra space.
 //
 // Messages to seeds have no mark, because any node at that address will do. Neither do messages to
-// releases without marks. Nor do replies to probes: their recipient was there a moment ago, and may
+// plain memberlist nodes. Nor do replies to probes: their recipient was there a moment ago, and may
 // be a new process at a known name and address that this node has not heard of yet.
 const (
 	markType  = 'T' // not one of memberlist's message types

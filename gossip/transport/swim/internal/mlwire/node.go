@@ -11,11 +11,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 )
 
-// memberlist passes the name of the destination to its transport. These prefixes, which no real
-// node name has, let a name carry a hex-encoded value instead.
+// memberlist passes the name of the destination to its transport. No real node name begins with a
+// zero byte, so such a name can describe a process that is not a member.
 const (
-	incarnationPrefix = "\x00process "
-	keyPrefix         = "\x00key "
+	// CertifiedName stands for any process that has a certificate.
+	CertifiedName = "\x00certified"
+
+	incarnationPrefix = "\x00process " // followed by the incarnation in hex
 )
 
 // JoinTarget returns c in the form that Memberlist.Join takes.
@@ -33,22 +35,12 @@ func ProcessName(incarnation []byte) string {
 
 // IncarnationInName returns the incarnation that [ProcessName] encoded in a name, or nil.
 func IncarnationInName(name string) []byte {
-	return decodeName(name, incarnationPrefix, meta.IncarnationSize)
-}
-
-// KeyName returns a name for a process that is not a member, but whose packet key is known.
-func KeyName(key []byte) string { return keyPrefix + hex.EncodeToString(key) }
-
-// KeyInName returns the packet key that [KeyName] encoded in a name, or nil.
-func KeyInName(name string) []byte { return decodeName(name, keyPrefix, meta.PacketKeySize) }
-
-func decodeName(name, prefix string, size int) []byte {
-	digits, ok := strings.CutPrefix(name, prefix)
+	digits, ok := strings.CutPrefix(name, incarnationPrefix)
 	if !ok {
 		return nil
 	}
 	b, err := hex.DecodeString(digits)
-	if err != nil || len(b) != size {
+	if err != nil || len(b) != meta.IncarnationSize {
 		return nil
 	}
 	return b
