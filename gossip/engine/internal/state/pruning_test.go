@@ -24,7 +24,7 @@ func pruningOfA(version clock.Version, turn uint64) message.Retirement {
 // The node has collected the tombstone a1. It may then agree to the pruning, and receive more.
 // Pruning sets H to V, because no further update is awaited.
 func TestPrune(t *testing.T) {
-	// An earlier release records no version, so its prunings count as sealed.
+	// The stores of releases 0.2 and 0.3 record no version, so their prunings count as sealed.
 	unversioned := message.Retirement{Node: "a", Vanished: []uint64{1}, Proof: proof}
 	for _, tt := range []struct {
 		name       string
