@@ -58,7 +58,7 @@ func (c *checker) refreshPruned(n *Node) {
 		for _, epoch := range c.prunedEpochs(&t) {
 			id, p := clock.Replica{Node: t.Node, Epoch: epoch}, pruningIn(&t, epoch)
 			if p.Turn == message.Sealed && !c.sim.sealsPrunings && !c.retracted[id] && epoch > t.Before {
-				_ = c.sim.violate("I17", n, "sealed the pruning of %v, although it was not retracted and all nodes can revive it", id)
+				_ = c.sim.violate("I17", n, "sealed the pruning of %v, although it was not retracted and all nodes record its version", id)
 			}
 			version := c.prunedVersion(n, id, p)
 			now.records[id] = p.Turn

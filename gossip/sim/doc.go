@@ -1,7 +1,9 @@
 // Package sim is a deterministic simulator for clusters of replication engines. It runs the production
 // code of package [engine] on a virtual network and clock, without sockets, goroutines, or waiting. It
 // injects faults, and checks the protocol's invariants after every event. The same seed and the same
-// calls always produce the same run. This package is for extensions, such as custom models.
+// calls always produce the same run.
+//
+// This package is not stable: its API may change in any release.
 //
 // Use it to test the engine, to test your own [model.Model] under faults, or to measure the
 // protocol. This example partitions one of five nodes while they all write:

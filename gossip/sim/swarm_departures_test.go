@@ -23,12 +23,9 @@ func TestSwarmOfDepartures(t *testing.T) {
 			}
 			s.leaveHastily()
 		}
-		// Mixed clusters can violate I7 here (D1). A node of release 0.3 ends its handoff once the receiver has its vector, even
-		// if the receiver has yet to learn of the collected deletes. The remaining nodes then conclude a survey without them.
-		//
 		// A wrong clock causes false alarms of I17. The last node collects its own deletes and then withdraws them, to correct
 		// their timestamps. They stay in effect, but the checker no longer counts them.
-		s, err := swarmOptions{mainFault: fault, disk: &disks[0], initialSync: true, unmixed: true, correctClocks: true}.run(seed, trace)
+		s, err := swarmOptions{mainFault: fault, disk: &disks[0], initialSync: true, correctClocks: true}.run(seed, trace)
 		if err != nil || seed%2 == 1 {
 			return s, err
 		}

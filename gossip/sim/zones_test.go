@@ -189,8 +189,7 @@ func TestBridgeCutOffFromItsZone(t *testing.T) {
 	z.write(z.Nodes()[4:], 40, localLimit, crossDelay+2*localLimit)
 }
 
-// Nodes without a zone route like nodes of earlier releases, which in a small cluster relay nothing.
-// Updates still reach all nodes over links.
+// Nodes without a zone relay nothing in a small cluster. Updates still reach all nodes over links.
 func TestZonesWithZonelessNodes(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
