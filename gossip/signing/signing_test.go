@@ -103,7 +103,9 @@ func TestBadFiles(t *testing.T) {
 		{readDir, "amy.pub", strings.ReplaceAll(public, "PUBLIC KEY", "CERTIFICATE"), `found PEM block "CERTIFICATE", want "PUBLIC KEY"`},
 		{readDir, "amy.pub", pemOf(t, "PUBLIC KEY", x509.MarshalPKIXPublicKey, curve.PublicKey()), "*ecdh.PublicKey, want ed25519"},
 		{readDir, "amy.pub", "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5 amy@host\n", "line 1: the key is in OpenSSH format"},
-		{readDir, "amy.pub", public + public[:50], "line 4: the PEM block is truncated"},
+		{readDir, "amy.pub", public + public[:50], "line 4: the PEM block is damaged or truncated"},
+		{readDir, "amy.pub", public + toUTF16(public), "mixes encodings"},
+		{readDir, "amy.pub", toUTF16(public) + public, "mixes"},
 		{readDir, "amy.pub", "\x00\x00\x00", "binary"},
 		{load, "amy.key", strings.ReplaceAll(private, "PRIVATE KEY", "OPENSSH PRIVATE KEY"), "line 1: the key is in OpenSSH format"},
 		{load, "amy.key", "no key", "no PEM-encoded private key found"},
@@ -207,17 +209,26 @@ func TestFolderWithUnreadableFiles(t *testing.T) {
 	})
 }
 
+// toUTF16 encodes ASCII text as Windows PowerShell saves it.
+func toUTF16(s string) string {
+	return "\xff\xfe" + strings.Join(strings.Split(s, ""), "\x00") + "\x00"
+}
+
 func TestFileEncodings(t *testing.T) {
 	t.Parallel()
 	pub := func(name string) string { return pemOf(t, "PUBLIC KEY", x509.MarshalPKIXPublicKey, public(name)) }
 	for name, form := range map[string]func(string) string{
 		"BOM":      func(s string) string { return "\ufeff" + s },
 		"indented": func(s string) string { return "# key\r\n  " + strings.ReplaceAll(s, "\n", "\r\n  ") },
-		"UTF-16":   func(s string) string { return "\xff\xfe" + strings.Join(strings.Split(s, ""), "\x00") + "\x00" },
+		"UTF-16":   toUTF16,
 	} {
 		dir := t.TempDir()
+		bob := pub("old") + form(pub("new"))
+		if name == "UTF-16" { // which cannot follow UTF-8
+			bob = form(pub("old") + pub("new"))
+		}
 		for file, text := range map[string]string{
-			"amy.pub": form(pub("old")) + form(pub("new")), "bob.pub": pub("old") + form(pub("new")),
+			"amy.pub": form(pub("old")) + form(pub("new")), "bob.pub": bob,
 			"amy.key":   form(pemOf(t, "PRIVATE KEY", x509.MarshalPKCS8PrivateKey, key("amy")) + pub("amy")),
 			"._amy.pub": "\x00\x05\x16\x07", ".#amy.pub": "user@host.1", "~$amy.pub": "user", "empty.pub": "", "gone.pub": form("# revoked\n"),
 		} {

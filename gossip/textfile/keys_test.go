@@ -21,7 +21,7 @@ func TestKeyEncodings(t *testing.T) {
 		key := sum[:16+8*(i%3)]
 		digits := hex.EncodeToString(key)
 		for _, text := range []string{
-			digits, strings.ToUpper(digits), "0x" + digits, `"` + digits + `"`, "\ufeff" + digits + "\r\n",
+			digits, strings.ToUpper(digits), "0x" + digits, "\ufeff" + digits + "\r\n",
 			base64.StdEncoding.EncodeToString(key), base64.RawStdEncoding.EncodeToString(key),
 			base64.URLEncoding.EncodeToString(key), base64.RawURLEncoding.EncodeToString(key),
 		} {
@@ -42,9 +42,8 @@ func TestKeyFileForms(t *testing.T) {
 		err, logs string
 	}{
 		{text: digits + ",\r\n", want: one},
-		{text: "\ufeff# since May\n\n  '" + digits + "' # current\n", want: one},
+		{text: "\ufeff# since May\n\n  " + digits + " # current\n", want: one},
 		{text: "\xff\xfe" + strings.Join(strings.Split(base64.StdEncoding.EncodeToString(key)+"\r\n", ""), "\x00") + "\x00", want: one},
-		{text: digits[:60] + "\n" + digits[60:] + "\n", want: one},
 		{text: "plain " + digits, want: [][]byte{nil, key}},
 		{text: digits[:32] + ",\n" + digits[32:], want: halves},
 		{text: digits[:32] + "\n" + digits[32:], want: halves, logs: "two 16-byte keys"},
@@ -52,6 +51,10 @@ func TestKeyFileForms(t *testing.T) {
 		{text: "# " + digits, err: "key: the file has no key"},
 		{text: string(key), err: "raw binary key"},
 		{text: digits[:48] + "\n" + digits[48:], err: "key: line 2: key 2: 8 bytes in hex"},
+		{text: digits[:60] + "\n" + digits[60:] + "\n", err: "key: line 1: key 1: 30 bytes in hex, want 16, 24, or 32 as one word on one line"},
+		{text: `"` + digits + `"`, err: "key: line 1: key 1: found a quotation mark"},
+		{text: "‘" + digits + "’", err: "key: line 1: key 1: found a quotation mark"},
+		{text: forms["UTF-16LE BOM"]("plain\n") + digits + "\r\n", err: "key: line 2: the file mixes UTF-16"},
 		{text: digits + "\n\n0x" + digits, err: "key: line 3: key 2 is there twice"},
 		{text: base64.StdEncoding.EncodeToString(key[:20]), err: "20 bytes in base64"},
 		{text: "KEY=" + digits, err: "key: line 1: key 1: not hexadecimal"},

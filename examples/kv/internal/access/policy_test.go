@@ -146,6 +146,7 @@ func TestParseRules(t *testing.T) {
 		{"\ufeff  write\ttoken\u00a0s3cret \r\n", writes("s3cret"), ""},
 		{kvtest.UTF16("# é\r\nwrite token s3cret\r\n"), writes("s3cret"), ""},
 		{"write token s3cret   # deploys\n", writes("s3cret"), ""},
+		{"write token s3cret\u200b\u00a0# pasted\r\n\x1a", writes("s3cret"), ""},
 		{"WRITE Token S3cret", writes("S3cret"), ""},
 		{`write token "s3cret"`, writes("s3cret"), ""},
 		{`write token 's3cret' # it's quoted`, writes("s3cret"), ""},
@@ -168,6 +169,10 @@ func TestParseRules(t *testing.T) {
 		{`write token "s3cret s3cret"`, nil, "got 4 words"},
 		{`write token ""`, nil, "is empty"},
 		{"write token s3cret\x00", nil, "f: line 1: found a NUL byte"},
+		{"write token s3cret\r# old\rread token s3cret\r", nil, "f: line 1: a line ends in CR alone"},
+		{kvtest.UTF16("write token s3cret\r\n") + "read token s3cret\r\n", nil, "mixes"},
+		{kvtest.UTF16("write token s3cret\r\n") + "read token s3cret\n", nil, "mixes"},
+		{kvtest.UTF16("write token s3cret") + "\x00\xd8", nil, "f: line 1: invalid UTF-16"},
 	} {
 		got, err := parseRules(textfile.File{Name: "f", Data: []byte(tt.text)}, true, slog.New(slog.DiscardHandler))
 		if !maps.Equal(got, tt.want) || !kvtest.ErrorHas(err, tt.err) || kvtest.ErrorHas(err, "s3cret") {

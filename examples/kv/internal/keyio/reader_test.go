@@ -61,18 +61,19 @@ func TestFormatsAndEncodings(t *testing.T) {
 		{"[ ]\n", ""},
 		{want, want},
 		{"{\n  \"key\": \"é😀}\",\n  \"text\": \"a\\n\"\n}\n{\n\t\"key\":\n\"dir/\",\"text\": \"\"\n}\n", want},
-		{want + "\ufeff" + want, want + want},
+		{strings.ReplaceAll(want, "\n", "\r"), want},
+		{`{"key":"k","text":"` + "\ufffd\"}", `{"key":"k","text":"` + "\ufffd\"}\n"},
+		{`[{"key":"é😀}","value":"YQo="}]` + "\n" + `[{"key":"dir/","value":null}]`, want},
 		{`{"key":"\u00e9\ud83d\ude00}","value":"YQo="}` + "\n" + ` { "value" : "" , "key" : "dir\/" }` + "\n", want},
 		{"[\n\t{\n\t\t\"key\": \"é😀}\",\n\t\t\"flags\": 18446744073709551615,\n\t\t\"value\": \"YQo=\"\n\t},\n" +
 			`{"key":"dir/","flags":0,"value":null,"namespace":"default","partition":"default"}]` + "\n", want},
 	} {
 		crlf := strings.ReplaceAll(tt.input, "\n", "\r\n")
 		for _, text := range []string{tt.input, crlf, strings.TrimSpace(tt.input), "\n" + strings.ReplaceAll(tt.input, "\n", "\n \t\n")} {
-			for _, text := range []string{text, "\ufeff" + text} {
-				for _, input := range []string{text, toUTF16(text, binary.LittleEndian), toUTF16(text, binary.BigEndian)} {
-					if got, err := readAll(input); err != nil || got != tt.want {
-						t.Errorf("read %q = %q, %v; want %q", input, got, err, tt.want)
-					}
+			marked := "\ufeff" + text
+			for _, input := range []string{text, marked, toUTF16(marked, binary.LittleEndian), toUTF16(marked, binary.BigEndian)} {
+				if got, err := readAll(input); err != nil || got != tt.want {
+					t.Errorf("read %q = %q, %v; want %q", input, got, err, tt.want)
 				}
 			}
 		}
@@ -89,57 +90,93 @@ func TestBadInput(t *testing.T) {
 		}
 	}
 	for line, want := range map[string]string{
-		`k v`:                                    "want a JSON object",
-		`{"key":"k","text":"v"`:                  "invalid JSON",
-		good + good:                              "invalid JSON",
-		good + "\r" + good:                       "not CR alone",
-		`{"key":"k"}`:                            "-values",
-		`{"text":"v"}`:                           `"key" is missing`,
-		`{"Key":"k","text":"v"}`:                 `unknown field "Key"`,
-		`{"key":"k","text":"v","flags":1}`:       `unknown field "flags"`,
-		`{"key":"k","key":"l","text":"v"}`:       "twice",
-		`{"key":"k","text":"v","value":""}`:      "both",
-		`{"key":"k","text":1}`:                   "want a string",
-		`{"key":"k","value":null}`:               "want a string",
-		`{"key":"k","value":"hello"}`:            `put plain text in "text"`,
-		`{"key":"","text":"v"}`:                  "got 0",
-		`{"key":"k","text":"\ud800"}`:            "surrogate",
-		`{"key":"\udc00\ud800","text":""}`:       "surrogate",
-		"{\"key\":\"k\",\"text\":\"\xff\"}":      "invalid UTF-8",
-		`{"key":"\ufffd","value":""}`:            "U+FFFD",
-		`{"key":"k","text":"","ttl":"0s"}`:       `"ttl"`,
-		`{"key":"k","text":"","expires":"soon"}`: `"expires"`,
-		keyio.Incomplete:                         "keys are missing",
+		`k v`:                              "want a JSON object",
+		`{"key":"k","text":"v"`:            "invalid JSON",
+		`"k"`:                              "want a JSON object",
+		"\ufeff" + good:                    "byte order mark inside",
+		toUTF16(good, binary.LittleEndian): "mixes encodings",
+		toUTF16("\ufeff"+good, binary.LittleEndian): "mixes encodings",
+		`{"key":"k","text":"","ttl":null}`:          "want a string",
+		`{"key":"k"}`:                               "-values",
+		`{"text":"v"}`:                              `"key" is missing`,
+		`{"Key":"k","text":"v"}`:                    `unknown field "Key"`,
+		`{"key":"k","text":"v","flags":1}`:          `unknown field "flags"`,
+		`{"key":"k","key":"l","text":"v"}`:          "twice",
+		`{"key":"k","text":"v","value":""}`:         "both",
+		`{"key":"k","text":1}`:                      "want a string",
+		`{"key":"k","value":null}`:                  "want a string",
+		`{"key":"k","value":"hello"}`:               `put plain text in "text"`,
+		`{"key":"","text":"v"}`:                     "got 0",
+		`{"key":"k","text":"\ud800"}`:               "surrogate",
+		`{"key":"\udc00\ud800","text":""}`:          "surrogate",
+		"{\"key\":\"k\",\"text\":\"\xff\"}":         "invalid UTF-8",
+		`{"key":"\ufffd","value":""}`:               "U+FFFD",
+		`{"key":"k","text":"","ttl":"0s"}`:          `"ttl"`,
+		`{"key":"k","text":"","expires":"soon"}`:    `"expires"`,
+		keyio.Incomplete:                            "keys are missing",
 
 		`{"key":"k","text":"` + strings.Repeat("v", api.MaxValue+1) + `"}`: "got 524289",
-		strings.Repeat("v", 9*api.MaxValue):                                "longer than",
+		`{"key":"` + strings.Repeat("v", 9*api.MaxValue):                   "longer than",
 	} {
 		check(good+"\n\n"+line, want)
 	}
 	for rest, want := range map[string]string{
 		"{\n\"key\":\"k\",\n\"text\":\"v\"\n":        "invalid JSON",
 		"{\n\"key\":\"k\",\n\"text\":\"v\"\n" + good: "invalid JSON",
-		"{\n\"key\":\"k\",\n\"text\":\"v\"\n},":      "invalid JSON",
 		"{\n\"key\":\"k\",\n\"text\":\"v\n\"}":       "invalid JSON",
 		"{\n\"key\":\"k\",\n\"key\":\"l\"\n}":        "twice",
 		"{" + strings.Repeat("\n", 9*api.MaxValue):   "longer than",
 	} {
 		check("{\"key\":\"k\",\n\"text\":\"v\"}\n"+rest, want)
 	}
+	check("\n\n"+good+",\n"+good, "invalid JSON")
 	for rest, want := range map[string]string{
-		``:               "closing ]",
-		`,{"key":"k`:     "closing ]",
-		`,]`:             "want {",
-		good:             "want , or ]",
-		`][]`:            "after the closing ]",
-		`,{"key":{}}]`:   "invalid JSON",
-		`,{"flags":-1}]`: "unsigned integer",
+		``:                "closing } or ]",
+		`,{"key":"k`:      "closing } or ]",
+		`,]`:              "invalid JSON",
+		good:              "expecting ',' or ']'",
+		`]]`:              "invalid JSON",
+		`,[]]`:            "want a JSON object",
+		`,{"key":{}}]`:    "want a string",
+		`,{"key":"k"}]`:   "-values",
+		`,{"flags":"1"}]`: "unsigned integer",
+		`,{"flags":-1}]`:  "unsigned integer",
 		`,{"key":"k","value":"","namespace":"other"}]`: "could collide",
 	} {
 		check("[{\"key\":\"k\",\n\"text\":\"v\"}\n"+rest, want)
 	}
 	for _, rest := range []string{"{", "\x00\xd8", "\x00\xd8a\x00", "\x00\xdca\x00"} {
-		check(toUTF16(good+"\n\n", binary.LittleEndian)+rest, "invalid UTF-16")
+		check(toUTF16("\ufeff"+good+"\n\n", binary.LittleEndian)+rest, "invalid UTF-16")
+		inValue := toUTF16("\ufeff"+good+"\n\n"+`{"key":"k","text":"`, binary.LittleEndian)
+		check(inValue+rest+toUTF16(`"}`, binary.LittleEndian), "invalid UTF-16")
+	}
+	check(toUTF16("\ufeff"+good+"\n\n", binary.LittleEndian)+good+"\r\n", "mixes encodings")
+
+	for _, order := range []binary.AppendByteOrder{binary.LittleEndian, binary.BigEndian} {
+		got, err := readAll(toUTF16(good, order))
+		if got != "" || err == nil || !strings.Contains(err.Error(), "UTF-16 without a byte order mark") {
+			t.Errorf("read %v without a byte order mark = %q, %v; want an error that says so", order, got, err)
+		}
+	}
+}
+
+// Each entry has the line on which it begins, however far the decoder has read ahead.
+func TestLineNumbers(t *testing.T) {
+	const count, entry = 1000, "{\n\"key\": \"k\", \"text\": \"\\n\"\n}"
+	for _, input := range []string{
+		strings.Repeat("\n"+entry, count),
+		"[\n" + strings.Repeat(entry+",\n", count-1) + entry + "]",
+	} {
+		want := 2
+		for e, err := range keyio.NewReader(strings.NewReader(input)).All() {
+			if err != nil || e.Line != want {
+				t.Fatalf("read %.40q: got line %d, %v; want line %d", input, e.Line, err, want)
+			}
+			want += 3
+		}
+		if want != 2+3*count {
+			t.Errorf("read %.40q: ended before line %d, want %d entries", input, want, count)
+		}
 	}
 }
 

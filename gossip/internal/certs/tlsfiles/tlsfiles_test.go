@@ -11,6 +11,7 @@ import (
 	"math/big"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -72,6 +73,39 @@ func TestConfigFollowsFiles(t *testing.T) {
 		check("with damaged files", true, true)
 		time.Sleep(caGrace)
 		check("after the grace period", true, false)
+	})
+}
+
+// Windows PowerShell appends UTF-16 to any file. The reload then fails, but the CAs that precede
+// that text remain trusted.
+func TestCAAppendedInAnotherEncoding(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		f := Files{Cert: filepath.Join(dir, "cert"), Key: filepath.Join(dir, "key"), CA: filepath.Join(dir, "ca")}
+		ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: issue(t, f)})
+		c, err := f.Config()
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		mixed := bytes.Clone(ca)
+		for _, b := range ca {
+			mixed = append(mixed, b, 0)
+		}
+		if err := os.WriteFile(f.CA, mixed, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if err := Reload(c); err == nil || !strings.Contains(err.Error(), "mixes encodings") {
+				t.Errorf("Reload = %v, want an error that names the mixed encodings", err)
+			}
+			time.Sleep(caGrace)
+		}
+
+		current, err := c.GetConfigForClient(nil)
+		if err != nil || !current.ClientCAs.Equal(c.ClientCAs) {
+			t.Errorf("got error %v or other CAs, want the first CA", err)
+		}
 	})
 }
 
