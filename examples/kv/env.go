@@ -14,18 +14,7 @@ import (
 // readEnv sets the flags that are not on the command line from their KV_ variables. A daemon and
 // its commands often share an environment, so each ignores the variables of the other.
 func (o *options) readEnv(fs *flag.FlagSet) (err error) {
-	if flagutil.IsSet(fs, "import") || flagutil.Getenv(flagutil.Variable("import")) != "" {
-		var skip []string
-		commands := cli.Flags()
-		fs.VisitAll(func(f *flag.Flag) {
-			if f.Name != "import" && commands.Lookup(f.Name) == nil {
-				skip = append(skip, f.Name)
-			}
-		})
-		o.env, err = flagutil.ReadEnv(fs, skip...)
-		return err
-	}
-	skip := []string{"timeout", "json", "version"} // images and build scripts set KV_VERSION to a version number
+	skip := []string{"version"} // images and build scripts set KV_VERSION to a version number
 	if flagutil.IsSet(fs, "key") || flagutil.IsSet(fs, "key-file") {
 		skip = append(skip, "key", "key-file") // they are two forms of one setting
 	}

@@ -28,7 +28,6 @@ func TestEveryFlagHasAVariable(t *testing.T) {
 			"leave-timeout=2s detector=fast cluster=c key=plain tls-cert=c tls-key=k tls-ca=a tls-shared-name=n access=f flow=off heartbeat=1s remove-after=1h " +
 			"dead-margin=2MB exclude-after=1d report-interval=3s max-keys=4 max-watches=6 max-bytes=5kB data=d restore=r refill=true sync=never log-level=warn log-format=json pprof=1",
 		"key-file=f max-lag=2s",
-		"import=f timeout=1m json=true",
 	}
 	covered := []string{"version"}
 	for _, group := range groups {
@@ -107,7 +106,6 @@ func TestIgnoredVariables(t *testing.T) {
 		{"KV_PORT=tcp://127.0.0.2:8080 KV_SERVICE_HOST=127.0.0.2 KV_SERVICE_PORT=8080 KV_SERVICE_PORT_HTTP=8080 KV_PORT_8080_TCP_ADDR=127.0.0.2", "", ""},
 		{"KV_HTTP_PORT=tcp://127.0.0.2:80 KV_PEERS_SERVICE_HOST=127.0.0.2 KV_PEERS_PORT_7946_UDP=udp://127.0.0.2:7946", "", ""},
 		{"KV_TOKEN=secret KV_JSON=true KV_TIMEOUT=1s KV_CONFIRM=all KV_VERSION=1.2.3 KV_NAME= KV_HTTP=", "", ""},
-		{"KV_DATA=d KV_KEY=secret KV_NAME=a", "-import f", ""},
 		{"KV_TLS_CA=ca.pem", "", "gossip does not use TLS"},
 		{"KV_TLS_CA=ca.pem KV_TLS_CERT=client.pem KV_TLS_KEY=client-key.pem", "-tls-cert c -tls-key k", "gossip does not use TLS"},
 		{"KV_ACCESS=", "", "KV_ACCESS is empty"},

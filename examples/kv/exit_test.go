@@ -57,16 +57,6 @@ func TestFailuresCloseTheStore(t *testing.T) {
 	}
 }
 
-// Scripts read the cause of an exit from either field.
-func TestExitLineHasBothErrorFields(t *testing.T) {
-	_, stderr, _ := runHere(t, "-log-format", "json", "-detector", "x")
-	for _, want := range []string{`"error":"-detector: `, `"err":"-detector: `} {
-		if !strings.Contains(stderr, want) {
-			t.Errorf("printed %q, want %s", stderr, want)
-		}
-	}
-}
-
 func TestLogNamesFlags(t *testing.T) {
 	for _, o := range []options{{}, {jsonLogs: true}} {
 		var log proctest.Buffer

@@ -62,13 +62,9 @@ func TestBadFlags(t *testing.T) {
 		{[]string{"-allow-host", ".example"}, "-allow-host"},
 		{[]string{"-json", "gte", "k"}, `"gte"`},
 		{[]string{"-name", "a", "members"}, "not defined: -name"},
+		{[]string{"-json"}, "not defined: -json"},
 		{[]string{"-join-timeout", "0s"}, "-join-timeout: want more than 0, got 0s"},
 		{[]string{"-leave-timeout", "-1s"}, "-leave-timeout: want 0 or more, got -1s"},
-		{[]string{"-json"}, "-json: needs -import"},
-		{[]string{"-timeout", "1s"}, "-timeout: needs -import"},
-		{[]string{"-import", ""}, "-import: needs a file name"},
-		{[]string{"-import", "file", "-timeout", "0s"}, "-timeout: want more than 0"},
-		{[]string{"-import", "file", "-http", "127.0.0.1:0"}, "-http or KV_HTTP"},
 		{[]string{"-log-level", "loud"}, "-log-level"},
 		{[]string{"-log-format", "xml"}, `-log-format: want text or json, got "xml"`},
 		{[]string{"-detector", "slow"}, `-detector: want lan, wan or fast, got "slow"`},
@@ -105,8 +101,6 @@ func TestBadFlags(t *testing.T) {
 		{[]string{"-tls-ca", "a", "-tls-key", "k"}, "-tls-cert and -tls-key: must be set together"},
 		{[]string{"-tls-shared-name", "n", "-tls-cert", "c", "-tls-key", "k"}, "-tls-shared-name: needs -tls-ca"},
 		{[]string{"-tls-ca", "a"}, "-tls-ca: needs -tls-cert and -tls-key"},
-		{[]string{"-import", "file", "-tls-ca", "a", "-tls-cert", "c"}, "-tls-cert and -tls-key: must be set together"},
-		{[]string{"-import", "file", "-tls-cert", "c", "-tls-key", "k"}, "also need -tls-ca"},
 	}
 	for _, tt := range tests {
 		var stdout, stderr bytes.Buffer
@@ -142,18 +136,6 @@ func TestGoodFlags(t *testing.T) {
 	}
 	if o, err := parseFlags(nil); err != nil || o.name != host || o.heartbeat != 15*time.Second || o.flow != gossip.FlowQuota {
 		t.Errorf("default name and heartbeat = %q, %v, %v; want %q, 15 s", o.name, o.heartbeat, err, host)
-	}
-}
-
-// The -import flag reads the same environment variables as commands.
-func TestImportUsesEnvironment(t *testing.T) {
-	t.Setenv("KV_TLS_CA", "ca.pem")
-	o, err := parseFlags([]string{"-import", "backup"})
-	if err != nil || o.tls.CA != "ca.pem" {
-		t.Errorf("-tls-ca is %q, error %v, want ca.pem", o.tls.CA, err)
-	}
-	if o, err = parseFlags([]string{"-import", "backup", "-tls-ca", "other.pem"}); err != nil || o.tls.CA != "other.pem" {
-		t.Errorf("-tls-ca is %q, error %v, want other.pem", o.tls.CA, err)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"testing"
 
@@ -90,32 +89,28 @@ func TestCommandLineForms(t *testing.T) {
 	}
 }
 
-// Both forms of import choose the daemon as other commands do, and have their flags.
+// An import chooses the daemon as other commands do, and has their flags.
 func TestImportIsACommand(t *testing.T) {
 	_, file := kvtest.NewBackup(t)
 	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 	defer silent.Close()
-	for _, form := range []string{"import", "-import"} {
-		named, _ := serveDaemon(t)
-		flagged, _ := serveDaemon(t)
-		t.Setenv(cli.EnvHTTP, named)
-		if o, err := parseFlags([]string{"-import", file}); err != nil || o.http != os.Getenv(cli.EnvHTTP) {
-			t.Fatalf("-import would write to %s, error %v; want %s", o.http, err, os.Getenv(cli.EnvHTTP))
-		}
-		has := func(addr string) bool {
-			_, value, _ := kvtest.Do(t, "GET", "http://"+addr+"/v1/kv/k", nil)
-			return string(value) == "saved"
-		}
-		stdout, stderr, _ := runHere(t, form, file, "-json", "-http", flagged)
-		if !strings.Contains(stdout, `"keys":1}`) || !has(flagged) || has(named) {
-			t.Errorf("%s with -http printed %q, %q; want JSON, and the key only at that daemon", form, stdout, stderr)
-		}
-		if stdout, stderr, _ = runHere(t, form, file); stdout != "imported keys=1\n" || !has(named) {
-			t.Errorf("%s printed %q, %q; want the key at the daemon in %s", form, stdout, stderr, cli.EnvHTTP)
-		}
-		_, stderr, code := runHere(t, form, file, "-timeout", "10ms", "-http", silent.Listener.Addr().String())
-		if code != 1 || !strings.Contains(stderr, "did not respond for 10ms") {
-			t.Errorf("%s to a silent daemon: exit %d, %q; want 1 and a timeout", form, code, stderr)
-		}
+	named, _ := serveDaemon(t)
+	flagged, _ := serveDaemon(t)
+	t.Setenv(cli.EnvHTTP, named)
+	has := func(addr string) bool {
+		_, value, _ := kvtest.Do(t, "GET", "http://"+addr+"/v1/kv/k", nil)
+		return string(value) == "saved"
+	}
+
+	stdout, stderr, _ := runHere(t, "import", file, "-json", "-http", flagged)
+	if !strings.Contains(stdout, `"keys":1}`) || !has(flagged) || has(named) {
+		t.Errorf("import with -http printed %q, %q; want JSON, and the key only at that daemon", stdout, stderr)
+	}
+	if stdout, stderr, _ = runHere(t, "import", file); stdout != "imported keys=1\n" || !has(named) {
+		t.Errorf("import printed %q, %q; want the key at the daemon in %s", stdout, stderr, cli.EnvHTTP)
+	}
+	_, stderr, code := runHere(t, "import", file, "-timeout", "10ms", "-http", silent.Listener.Addr().String())
+	if code != 1 || !strings.Contains(stderr, "did not respond for 10ms") {
+		t.Errorf("import to a silent daemon: exit %d, %q; want 1 and a timeout", code, stderr)
 	}
 }

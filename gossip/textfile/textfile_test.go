@@ -44,6 +44,7 @@ var forms = map[string]func(string) string{
 	"BOM":             func(s string) string { return "\ufeff" + s },
 	"BOM inside":      replace("\n", "\n\ufeff"),
 	"CRLF":            replace("\n", "\r\n"),
+	"CR":              replace("\n", "\r"),
 	"indented":        func(s string) string { return "\t " + strings.ReplaceAll(s, "\n", " \n\t ") },
 	"no-break spaces": replace("\n", "\u00a0\n\u00a0\u200b"),
 	"no last newline": func(s string) string { return strings.TrimSuffix(s, "\n") },
@@ -74,11 +75,10 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// Text whose encoding or line ends would have to be guessed is an error. The lines before it are intact.
+// Text whose encoding would have to be guessed is an error. The lines before it are intact.
 func TestLinesThatAreNotText(t *testing.T) {
 	little, big := forms["UTF-16LE BOM"], forms["UTF-16BE BOM"]
 	for name, tt := range map[string]struct{ text, want string }{
-		"CR":                         {"one\n# two\rs3cret\r", "a line ends in CR alone"},
 		"UTF-8, then UTF-16":         {"one\n" + little("s3cret\n"), "found a NUL byte"},
 		"UTF-16LE, then UTF-8":       {little("one\n") + "s3cret\r\n", "the file mixes UTF-16"},
 		"UTF-16BE, then UTF-8":       {big("one\n") + "s3cret\r\n", "the file mixes UTF-16"},

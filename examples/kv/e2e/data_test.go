@@ -85,15 +85,15 @@ func TestImport(t *testing.T) {
 	for key := range want {
 		a.mustDo("DELETE", "/v1/kv/"+url.PathEscape(key), nil)
 	}
-	out, err := exec.Command(binary(t), "-import", file, "-http", b.http).CombinedOutput()
+	out, err := exec.Command(binary(t), "import", file, "-http", b.http).CombinedOutput()
 	if err != nil || string(out) != fmt.Sprintf("imported keys=%d\n", len(want)) {
-		t.Errorf("kv -import: %v, %q; want %d imported keys", err, out, len(want))
+		t.Errorf("kv import: %v, %q; want %d imported keys", err, out, len(want))
 	}
 	eventuallyAll(t, "the keys are back", []*process{a, b}, func(p *process) error { return p.checkKeys("k", want) })
 	if err := os.Truncate(file, 1000); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command(binary(t), "-import", file, "-http", b.http).CombinedOutput(); err == nil || !strings.Contains(string(out), "the backup is incomplete") {
-		t.Errorf("kv -import of a truncated backup: %v, %q; want an error", err, out)
+	if out, err := exec.Command(binary(t), "import", file, "-http", b.http).CombinedOutput(); err == nil || !strings.Contains(string(out), "the backup is incomplete") {
+		t.Errorf("kv import of a truncated backup: %v, %q; want an error", err, out)
 	}
 }

@@ -225,7 +225,7 @@ func TestPEMFilesAsSaved(t *testing.T) {
 		t.Errorf("members: %v: %s", err, out)
 	}
 	kvtest.WriteFile(t, amy.CA, string(der.Bytes))
-	if out, err := members(); err == nil || !strings.Contains(string(out), amy.CA+": the file is binary") {
+	if out, err := members(); err == nil || !strings.Contains(string(out), amy.CA+": ") || !strings.Contains(string(out), "DER") {
 		t.Errorf("members with a DER file: %v, %q; want an error about a binary file", err, out)
 	}
 }

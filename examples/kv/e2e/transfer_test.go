@@ -30,15 +30,6 @@ func intercept(t *testing.T, p *process, handled func(http.ResponseWriter, *http
 	return server.Listener.Addr().String()
 }
 
-// asEarlierRelease hides the routes for export and import.
-func asEarlierRelease(w http.ResponseWriter, r *http.Request) bool {
-	hide := r.URL.Path == "/v1/export" || r.URL.Path == "/v1/import"
-	if hide {
-		api.WriteError(w, http.StatusNotFound, "no such route")
-	}
-	return hide
-}
-
 // textLines returns n lines in the format of an export, in its order.
 func textLines(prefix string, n int) string {
 	var b strings.Builder
@@ -97,50 +88,27 @@ func TestExportAndImport(t *testing.T) {
 
 func TestImportOutcomes(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"current", "earlier"} {
-		t.Run(release, func(t *testing.T) {
-			t.Parallel()
-			a := startDaemon(t, "a", "-max-keys", "100")
-			addr := a.http
-			if release == "earlier" {
-				addr = intercept(t, a, asEarlierRelease)
-			}
-			for _, tt := range []struct {
-				input string
-				code  int
-				want  string // pattern for the output
-			}{
-				{"", 0, "^imported keys=0\n.*warning: nothing was imported.*\n$"},
-				{`{"key":"a","text":"1","ttl":"1d"}` + "\n" + `{"key":"a","text":"2"}` + "\n" + `{"key":"gone","text":"","expires":"2001-01-01T00:00:00Z"}`, 0, "^imported keys=2 expired=1\n$"},
-				{`[{"key":"b","flags":42,"value":"Mw=="}]`, 0, "^imported keys=1\n.*Consul's flags.*: 1\n$"},
-				{`{"key":"c"}`, 1, "line 1: .*-values; keys written: 0\n$"},
-				{textLines("k", 98) + "oops\n" + textLines("never", 1), 1, "line 99: .*; keys written: 98\n$"},
-				{textLines("k", 99), 1, "line 99: .*-max-keys.*; keys written: 98\n$"},
-			} {
-				out, errs, code := a.run(tt.input, "import", "-http", addr, "-")
-				if code != tt.code || !regexp.MustCompile(tt.want).MatchString(out+errs) {
-					t.Errorf("import of %.80q = %d, %q; want %d, %q", tt.input, code, out+errs, tt.code, tt.want)
-				}
-			}
-			want := `{"key":"a","text":"2"}` + "\n" + `{"key":"b","text":"3"}` + "\n" + textLines("k", 98)
-			if got := a.mustRun("export", "-http", addr); got != want {
-				t.Errorf("export = %q, want %q", got, want)
-			}
-		})
+	a := startDaemon(t, "a", "-max-keys", "100")
+	for _, tt := range []struct {
+		input string
+		code  int
+		want  string // pattern for the output
+	}{
+		{"", 0, "^imported keys=0\n.*warning: nothing was imported.*\n$"},
+		{`{"key":"a","text":"1","ttl":"1d"}` + "\n" + `{"key":"a","text":"2"}` + "\n" + `{"key":"gone","text":"","expires":"2001-01-01T00:00:00Z"}`, 0, "^imported keys=2 expired=1\n$"},
+		{`[{"key":"b","flags":42,"value":"Mw=="}]`, 0, "^imported keys=1\n.*Consul's flags.*: 1\n$"},
+		{`{"key":"c"}`, 1, "line 1: .*-values; keys written: 0\n$"},
+		{textLines("k", 98) + "oops\n" + textLines("never", 1), 1, "line 99: .*; keys written: 98\n$"},
+		{textLines("k", 99), 1, "line 99: .*-max-keys.*; keys written: 98\n$"},
+	} {
+		out, errs, code := a.run(tt.input, "import", "-")
+		if code != tt.code || !regexp.MustCompile(tt.want).MatchString(out+errs) {
+			t.Errorf("import of %.80q = %d, %q; want %d, %q", tt.input, code, out+errs, tt.code, tt.want)
+		}
 	}
-}
-
-func TestExportFromEarlierRelease(t *testing.T) {
-	t.Parallel()
-	a := startDaemon(t, "a")
-	addr := intercept(t, a, asEarlierRelease)
-	a.mustRun("put", "k", "v", "-ttl", "1h")
-	if got := a.mustRun("export", "-http", addr); !strings.Contains(got, `"expires":"`) {
-		t.Errorf("export = %q, want an expiry time", got)
-	}
-	a.put("\xff", "v")
-	if _, errs, code := a.run("", "export", "-http", addr); code != 1 || !strings.Contains(errs, "earlier release") {
-		t.Errorf("export of a binary key = %d, %q; want 1 and the cause", code, errs)
+	want := `{"key":"a","text":"2"}` + "\n" + `{"key":"b","text":"3"}` + "\n" + textLines("k", 98)
+	if got := a.mustRun("export"); got != want {
+		t.Errorf("export = %q, want %q", got, want)
 	}
 }
 

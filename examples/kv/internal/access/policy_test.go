@@ -169,7 +169,6 @@ func TestParseRules(t *testing.T) {
 		{`write token "s3cret s3cret"`, nil, "got 4 words"},
 		{`write token ""`, nil, "is empty"},
 		{"write token s3cret\x00", nil, "f: line 1: found a NUL byte"},
-		{"write token s3cret\r# old\rread token s3cret\r", nil, "f: line 1: a line ends in CR alone"},
 		{kvtest.UTF16("write token s3cret\r\n") + "read token s3cret\r\n", nil, "mixes"},
 		{kvtest.UTF16("write token s3cret\r\n") + "read token s3cret\n", nil, "mixes"},
 		{kvtest.UTF16("write token s3cret") + "\x00\xd8", nil, "f: line 1: invalid UTF-16"},

@@ -74,7 +74,7 @@ func TestStatusRowsWaitingFor(t *testing.T) {
 	}
 }
 
-// Each fault has its own row, because its text may contain commas. The row "kept for" is for older scripts.
+// Each fault has its own row, because its text may contain commas.
 func TestStatusTable(t *testing.T) {
 	var got strings.Builder
 	err := writeTable(&got, statusRows(debug.Status{
@@ -98,7 +98,6 @@ not joined    y:1: refused
 reload error  access: no such file
 conflict      counter at b
 waiting for   b, c
-kept for      b has not reported, and seems to have failed, c has not reported
 collection    delayed: b has not reported, and seems to have failed
 collection    delayed: c has not reported
 `
@@ -321,21 +320,6 @@ func TestCommandHelp(t *testing.T) {
 		if code != 0 || !strings.HasPrefix(stdout.String(), "usage: kv "+cmd.name+" [flags]") || stderr.Len() > 0 {
 			t.Errorf("kv %s -help = %d, %q, %q; want 0 and the usage", cmd.name, code, stdout.String(), stderr.String())
 		}
-	}
-}
-
-// A command sends a TTL in a form that daemons without support for days accept.
-func TestTTLForOlderDaemons(t *testing.T) {
-	t.Parallel()
-	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set(api.TokenHeader, "token")
-		if ttl, err := time.ParseDuration(r.URL.Query().Get("ttl")); err != nil || ttl != 48*time.Hour {
-			t.Errorf("ttl = %v, %v; want 48h", ttl, err)
-		}
-	}))
-	defer old.Close()
-	if _, stderr, code := runCommand(t, "put", "-http", old.URL, "-ttl", "2d", "k", "v"); code != 0 {
-		t.Errorf("kv put = %d, %q; want 0", code, stderr)
 	}
 }
 

@@ -6,50 +6,10 @@ import (
 	"io"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyio"
 )
-
-// importCommand is the command that the -import flag also runs.
-var importCommand = command{"import", "FILE", "write the keys in an export, a backup, a JSON listing, or a Consul export (- for standard input)", (*caller).importFile}
-
-// Import is the import command in its other form, the -import flag of the daemon's command line.
-type Import struct {
-	File     string
-	Addr     string
-	TLS      flagutil.TLSFiles
-	Timeout  time.Duration
-	JSON     bool
-	Env      flagutil.Env
-	Warnings []string // about the command line, for Run to print
-}
-
-func (i Import) caller(stdout, stderr io.Writer) *caller {
-	return &caller{addr: i.Addr, tls: i.TLS, timeout: i.Timeout, json: i.JSON, args: []string{i.File}, stdin: os.Stdin, stdout: stdout, stderr: stderr}
-}
-
-// Check validates the flags, without contacting the daemon.
-func (i Import) Check() error { return i.caller(nil, nil).check() }
-
-// Run imports the file and returns the exit status. Check must have succeeded.
-func (i Import) Run(ctx context.Context, stdout, stderr io.Writer) int {
-	for _, warning := range i.Warnings {
-		report(stderr, "kv: warning: %s", warning)
-	}
-	for _, name := range []string{"KV_PREFIX", "KV_CONFIRM"} {
-		if os.Getenv(name) != "" {
-			report(stderr, "kv: warning: -import ignores %s; use kv import", name)
-		}
-	}
-	if err := i.caller(stdout, stderr).execute(ctx, importCommand); err != nil {
-		report(stderr, "kv: %s", i.Env.Rename("-import: "+err.Error()))
-		return exitFailed
-	}
-	return 0
-}
 
 // transferJSON is what import, and export to a file, print with -json.
 type transferJSON struct {
@@ -117,7 +77,7 @@ func (c *caller) importFile(ctx context.Context) error {
 		return c.printJSON(transferJSON{c.args[0], out.written, out.expired, source.skipped})
 	}
 	line := fmt.Sprintf("imported keys=%d", out.written)
-	if out.expired > 0 && !source.isBackup { // scripts that restore a backup expect only the number of keys
+	if out.expired > 0 {
 		line += fmt.Sprintf(" expired=%d", out.expired)
 	}
 	if source.skipped > 0 {

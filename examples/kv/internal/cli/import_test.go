@@ -1,15 +1,10 @@
 package cli
 
 import (
-	"bytes"
-	"io"
-	"net/http"
-	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 )
 
@@ -43,36 +38,6 @@ func TestImportOfNothingWarns(t *testing.T) {
 		if code != 0 || !strings.Contains(stderr, "warning: nothing was imported") || !strings.Contains(stderr, want) {
 			t.Errorf("import of %q = %d, %q; want 0 and a warning with %q", input, code, stderr, want)
 		}
-	}
-}
-
-func TestImportFlagWarnsOfIgnoredVariables(t *testing.T) {
-	_, file := kvtest.NewBackup(t)
-	for _, name := range []string{"KV_PREFIX", "KV_CONFIRM"} {
-		t.Setenv(name, "all")
-		var stderr bytes.Buffer
-		code := Import{File: file, Addr: serve(t), Timeout: DefaultTimeout}.Run(t.Context(), io.Discard, &stderr)
-		if code != 0 || !strings.Contains(stderr.String(), "ignores "+name) {
-			t.Errorf("-import with %s = %d, %q; want 0 and a warning", name, code, &stderr)
-		}
-	}
-}
-
-// The summary for a backup has only the number of keys, even if one expires during the import.
-func TestImportSummaryOfBackup(t *testing.T) {
-	proxy := newProxy(t)
-	daemon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodGet {
-			proxy.ServeHTTP(w, r)
-			return
-		}
-		w.Header().Set(api.ExpiredHeader, "1")
-		w.WriteHeader(http.StatusNoContent)
-	}))
-	defer daemon.Close()
-	_, file := kvtest.NewBackup(t)
-	if stdout, stderr, code := runCommand(t, "import", "-http", daemon.URL, file); code != 0 || stdout != "imported keys=0\n" {
-		t.Errorf("import = %d, %q, %q; want 0 and only the number of keys", code, stdout, stderr)
 	}
 }
 

@@ -27,9 +27,8 @@ type importSource struct {
 	total atomic.Int64 // keys to write; 0 unless the input is a backup that has been loaded
 
 	// These are valid once send has returned.
-	skipped  int64 // entries outside prefix
-	flagged  int   // see keyio.Reader.Flagged
-	isBackup bool
+	skipped int64 // entries outside prefix
+	flagged int   // see keyio.Reader.Flagged
 
 	plainValues, firstPlainLine int // see keyio.Reader.PlainValues
 }
@@ -51,7 +50,6 @@ func (s *importSource) send(ctx context.Context, batches chan<- []keyio.Entry) e
 	case len(head) == 0:
 		return nil
 	case strings.HasPrefix(backupMagic, string(head)):
-		s.isBackup = true
 		return s.sendBackup(ctx, in, batches)
 	}
 	text := keyio.NewReader(in)

@@ -113,7 +113,6 @@ func statusRows(s debug.Status) [][]string {
 	addIfSet("conflict", keys.Conflict)
 	if keys.Tombstones > 0 || keys.Expired > 0 {
 		addIfSet("waiting for", strings.Join(s.Collection.WaitingFor, ", "))
-		addIfSet("kept for", strings.Join(s.Collection.Waiting, ", ")) // scripts may read either this row or those below
 		for _, reason := range s.Collection.Waiting {
 			addIfSet("collection", "delayed: "+reason)
 		}

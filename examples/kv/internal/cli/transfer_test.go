@@ -57,7 +57,7 @@ func (d *remote) run(t *testing.T, command func(*caller, context.Context) error,
 	d.requests = 0
 	var out strings.Builder
 	c := &caller{
-		client: &http.Client{Transport: d}, base: "http://kv", timeout: DefaultTimeout,
+		client: &http.Client{Transport: d}, base: "http://kv", timeout: defaultTimeout,
 		args: args, stdin: strings.NewReader(input), stdout: &out, stderr: t.Output(),
 	}
 	err := command(c, t.Context())
@@ -81,8 +81,8 @@ func sampleLines(format string, n, size int) string {
 
 const exportFormat = `{"key":"%s","text":"%s"}`
 
-// dropNewHeaders makes the daemon act as a release without sized pages and partial imports.
-func dropNewHeaders(r *http.Request) (*http.Response, error) {
+// dropSizeHeaders is a proxy that drops the requests for sized pages and partial imports.
+func dropSizeHeaders(r *http.Request) (*http.Response, error) {
 	r.Header.Del(api.PageBytesHeader)
 	r.Header.Del(api.PartialHeader)
 	return nil, nil
@@ -99,7 +99,7 @@ func limitBodies(r *http.Request) (*http.Response, error) {
 }
 
 func TestTransferRoundTrips(t *testing.T) {
-	checkRoundTrips(t, []roundTripCase{{"earlier release", fastLine, 3000, 50, dropNewHeaders, 4, 47}})
+	checkRoundTrips(t, []roundTripCase{{"dropped headers", fastLine, 3000, 50, dropSizeHeaders, 4, 47}})
 }
 
 type roundTripCase struct {

@@ -116,7 +116,7 @@ func TestWorkingProxies(t *testing.T) {
 		{},
 		{"Content-Type": {"text/html"}},
 		{"Cache-Control": {"private"}, "X-Content-Type-Options": nil},
-		{"Etag": nil, "X-Write-Token": nil, "Cache-Control": nil}, // as in release 0.1
+		{"Etag": nil, "X-Write-Token": nil, "Cache-Control": nil},
 	} {
 		for _, hidden := range []string{"/metrics", "/v1/members"} {
 			t.Run(fmt.Sprint(changed, hidden), func(t *testing.T) {
