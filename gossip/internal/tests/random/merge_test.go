@@ -12,7 +12,7 @@ import (
 const (
 	// sharedName is the name that both clusters use for a node that is deployed repeatedly.
 	sharedName = "web"
-	// manyDeployments exceeds the 64 pruned incarnations that releases up to 627c2be list for one name.
+	// manyDeployments gives one name a long list of pruned incarnations, which a merge must keep.
 	manyDeployments = 75
 	fewDeployments  = 3
 )

@@ -13,8 +13,8 @@
 // The workload uses all data types of package model, with TTLs, map writes that keep an expiry
 // time, truncated logs, and keys that are written again after a delete or an expiry. The profiles
 // combine it with partitions, pauses, crashes, departures, joins, Retire, ExcludeAfter, stream
-// clients, relays, one wrong clock, one lost disk, and nodes that lack the newest message format.
-// Most runs collect tombstones while a node is away.
+// clients, relays, one wrong clock, and one lost disk. Most runs collect tombstones while a node is
+// away.
 //
 // The oracle reads the nodes twice per simulated second. The rules miss a deleted value that comes
 // back only for a while, and collection that stalls only while a node is away. The recovery scripts

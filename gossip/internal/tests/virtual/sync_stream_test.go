@@ -207,34 +207,6 @@ func TestSyncSlowIsNotSilent(t *testing.T) {
 	})
 }
 
-// An earlier release sends no heartbeats, and would reject one as an unknown frame.
-func TestSyncWithoutHeartbeats(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		a := startSeparate(t, "a")[0]
-		here, there := net.Pipe()
-		go func() { _, _ = io.WriteString(there, framed(headerFrame, `{"cluster":"scuttlebutt","node":"x"}`)) }()
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan error, 2)
-		go func() { done <- a.Sync(ctx, here, gossip.SyncConfig{Live: true}) }()
-		go func() {
-			_, err := io.CopyN(io.Discard, there, int64(len(syncPreface)))
-			for err == nil {
-				var head [frameHeaderSize]byte
-				if _, err = io.ReadFull(there, head[:]); err == nil {
-					_, err = io.CopyN(io.Discard, there, int64(binary.BigEndian.Uint32(head[1:])))
-				}
-				if head[0] == heartbeatFrame {
-					t.Error("got a heartbeat")
-				}
-			}
-			done <- nil
-		}()
-		stillRunning(t, done, 10*time.Minute)
-		cancel()
-		awaitCanceled(t, done)
-	})
-}
-
 // If a stream is cut during a transfer, both ends get an error. The next stream resumes the
 // transfer.
 func TestSyncCut(t *testing.T) {
@@ -292,13 +264,11 @@ func TestSyncCanceled(t *testing.T) {
 
 // The format of a stream, written out here so that a change to it fails these tests.
 const (
-	syncPreface     = "scuttlebutt sync 1\n"
-	frameHeaderSize = 9 // kind, length, and checksum
+	syncPreface = "scuttlebutt sync 1\n"
 
-	headerFrame    = 'h'
-	messageFrame   = 'm'
-	endFrame       = 'e'
-	heartbeatFrame = 'b'
+	headerFrame  = 'h'
+	messageFrame = 'm'
+	endFrame     = 'e'
 )
 
 // framed returns a stream with the given frames. The arguments alternate between kind and content.
