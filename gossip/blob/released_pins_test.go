@@ -106,6 +106,15 @@ var pinRecordings = []pinRecording{{
 		oldRef:     `946688340002 7 "a"`,
 		pendingRef: `946688340002 10 "a"`,
 	},
+}, {
+	name:   "pins-728828c9",
+	staged: "\x00put/TLRU6X4ZJVAG6HFFDUABDCS7X6",
+	writes: map[string]string{
+		lostRef:    `946688340001 3 "a"`,
+		firstRef:   `946688340002 4 "a"`,
+		oldRef:     `946688340002 7 "a"`,
+		pendingRef: `946688340002 10 "a"`,
+	},
 }}
 
 // The current code reads the hidden pins and the journals that earlier releases wrote.
