@@ -83,8 +83,8 @@ func (c *census) load(ctx context.Context, m member, inv *inventory) {
 	}
 	// The store answers from memory, but it needs a lock that may be held during a call to a hung disk.
 	var refs map[Ref]bool
-	err := c.peers.work(ctx, m, 0, func(call workingCall) (err error) {
-		refs, err = readInventory(call)
+	err := c.peers.work(ctx, m, 0, func(conn *call) (err error) {
+		refs, err = readInventory(conn)
 		return err
 	})
 	if err == nil {
@@ -92,15 +92,15 @@ func (c *census) load(ctx context.Context, m member, inv *inventory) {
 	}
 }
 
-func readInventory(call workingCall) (map[Ref]bool, error) {
-	if _, err := call.Write(request{header: header{Op: opInventory}}.encode()); err != nil {
+func readInventory(c *call) (map[Ref]bool, error) {
+	if _, err := c.Write(request{header: header{Op: opInventory}}.encode()); err != nil {
 		return nil, err
 	}
-	if err := readStatus(call); err != nil {
+	if err := readStatus(c); err != nil {
 		return nil, err
 	}
 	var (
-		body = bufio.NewReader(call)
+		body = bufio.NewReader(c)
 		n    uint32
 		ref  Ref
 	)

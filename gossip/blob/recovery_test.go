@@ -25,7 +25,7 @@ func TestLateJoinRevivesNothing(t *testing.T) {
 		a, b, kept, removed := c.start("a"), c.start("b", keepBriefly), content(1, 100), content(2, 100)
 		b.put("kept", kept, 2)
 		ref := b.put("removed", content(3, 100), 2)
-		earlier := "recovered/" + ref.String() // as release 0.4 writes it
+		earlier := "recovered/" + ref.String() // as in the stored pins of release 0.4
 		fixture.Must(t, b.Pin(t.Context(), earlier, ref, 2))
 		b.put("removed", removed, 2)
 		c.net.Partition([]string{"a"})
@@ -80,7 +80,7 @@ func TestOlderBackupDeletesNothing(t *testing.T) {
 	})
 }
 
-// A copy was added while the store was closed, as during a rollback to release 0.4.
+// A copy was added while the store was closed, for example from a backup.
 func TestForeignCopyIsRecovered(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.start("a").crash()
@@ -164,7 +164,7 @@ func TestDepartedStoresLeaveNoKeys(t *testing.T) {
 	})
 }
 
-// The pins are lost during an upgrade, and a rollback to release 0.4 then writes the marker again. The
+// The stored pins have a marker that release 0.4 wrote again after the pins were lost. The
 // directory also has a second journal, which does not know the copy.
 func TestNewMarkerVoidsNoClaim(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
@@ -291,7 +291,7 @@ func TestRewrittenPinIsNotRecovered(t *testing.T) {
 	})
 }
 
-// During a rollback, release 0.5 appends a line without a name, which replaces all records of its blob.
+// A line without a name, as in a journal of release 0.5, replaces all records of its blob.
 func TestLineWithoutNameReplacesRecords(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		a := c.start("a")

@@ -3,7 +3,7 @@ package group
 import "github.com/insecure-scuttlebutt/scuttlebutt/model"
 
 // DropMessages drops the messages that arrive for g, as a full queue does, until resume is called. The
-// member stays live, and still issues receipts.
+// member stays live.
 func (g *Group) DropMessages() (resume func()) {
 	endpoints := &g.endpoint.carrier.endpoints
 	endpoints.Delete(g.name)
