@@ -15,8 +15,8 @@ import (
 // still arrive from an earlier incarnation, or from another cluster. So a truncation deletes only
 // events that are in one of its prefixes and no later than its cutoff.
 //
-// Releases up to 0.3 write no prefixes and ignore those that they read. A truncation without
-// prefixes therefore deletes all of the node's events up to the cutoff.
+// The truncations that releases up to 0.3 stored have no prefixes. Such a truncation deletes all of
+// the node's events up to the cutoff.
 type truncation struct {
 	cutoff   cutoff
 	prefixes []logPrefix // sorted by epoch, one per epoch
@@ -103,9 +103,8 @@ func (t *truncation) add(u *Update) {
 const maxInherited = 4
 
 // inherit returns t with the newest prefixes of earlier truncations, so that it normally supersedes
-// them. That matters to releases up to 0.3, which keep and forward only the truncation with the
-// latest cutoff. Repeating all prefixes would make truncations grow with every restart. One that is
-// not superseded stays until it is collected.
+// them. Repeating all prefixes would make truncations grow with every restart. One that is not
+// superseded stays until it is collected.
 func (t truncation) inherit(earlier []truncation) truncation {
 	var old []logPrefix
 	for _, o := range earlier {

@@ -11,8 +11,8 @@ const markerFormat = "newest-%08d-%016x-%d"
 // A marker is an empty file whose name records the minimum extent of a chain of logs. Each log
 // names the one before it, so only the loss of the newest log would otherwise go unnoticed.
 //
-// A marker is only a lower bound, and applies only to its own chain. It therefore stays true when a
-// release that ignores markers continues or replaces the store.
+// A marker is only a lower bound, and applies only to its own chain. It therefore stays true in a
+// store that release 0.2, which wrote no markers, has continued or replaced.
 type marker struct {
 	chain uint64
 	position
