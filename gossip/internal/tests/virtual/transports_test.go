@@ -80,8 +80,8 @@ func TestWrapperForwardsSeeds(t *testing.T) {
 		setTimeout := func(c *gossip.Config) { c.JoinTimeout = joinTimeout }
 		a := fixture.Start(t, memnet.New(memnet.Config{}), "a", newSeedList("seed").use, useWrapper, setTimeout)
 		fixture.Must(t, a.Synced(t.Context()))
-		if took := time.Since(began); took < joinTimeout || took > joinTimeout+time.Second {
-			t.Errorf("Synced returned after %v, want about %v", took, joinTimeout)
+		if took := time.Since(began); took != joinTimeout {
+			t.Errorf("Synced returned after %v, want %v", took, joinTimeout)
 		}
 		wantHold(t, true, a)
 	})
