@@ -126,3 +126,19 @@ func BenchmarkHash(b *testing.B) {
 		}
 	})
 }
+
+// A sealed pruning hashes alike whether or not its store has an entry for it.
+func TestSealedPruningHashesLikeMissingOne(t *testing.T) {
+	t.Parallel()
+	h := NewHasher("test")
+	hash := func(prunings ...message.Pruning) uint64 {
+		return h.Retirement(&message.Retirement{Node: "a", Vanished: []uint64{5}, Prunings: prunings})
+	}
+
+	if got, want := hash(message.Pruning{Epoch: 5, Version: 3, Turn: message.Sealed}), hash(); got != want {
+		t.Errorf("with a sealed entry, the hash is %x, want %x as without one", got, want)
+	}
+	if hash(message.Pruning{Epoch: 5, Version: 3}) == hash() {
+		t.Error("a pruning that can be revived hashes like a sealed one")
+	}
+}
