@@ -97,8 +97,6 @@ var logSchema = map[string]string{
 	"blobs": "number", "copies": "number", "missing": "number",
 	// Daemon: its name, in the serving line.
 	"name": "string",
-	// Daemon: a copy of error, in the exiting line.
-	"err": "string",
 	// Daemon: its addresses.
 	"gossip": "string", "http": "string",
 	// Daemon: a request's remote address, its route, and the parameter or encoding that a warning
