@@ -58,6 +58,10 @@ func (Defaults) MissingSeeds() []string { return nil }
 // FailedSeeds returns nil.
 func (Defaults) FailedSeeds() []SeedFailure { return nil }
 
+// CheckFounding returns [errors.ErrUnsupported], so a new node founds no cluster while a seed is
+// missing.
+func (Defaults) CheckFounding() error { return errors.ErrUnsupported }
+
 // AwaitsHolder returns false.
 func (Defaults) AwaitsHolder() bool { return false }
 

@@ -10,7 +10,7 @@ import (
 // A refilling node has lost its stored state. It becomes synced only after it has received the state of a
 // synced peer, of a starting peer that is intact, or of a stream.
 
-// IsIntact reports whether the node has loaded its stored state, or has recovered it.
+// IsIntact reports whether the node has loaded a stored state that was synced, or has recovered it.
 func (t *Tracker) IsIntact() bool {
 	defer t.core.Mu.RUnlock(t.core.Mu.RLock())
 	return (t.cfg.Stored || t.cfg.Refilling) && !t.refilling
