@@ -3,13 +3,18 @@
 package virtual
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"net"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
@@ -66,5 +71,32 @@ func TestSpacesBeyondLimit(t *testing.T) {
 		if got := fixture.Sum(t, registry, "scuttlebutt_problems", `kind="incomplete"`); got != 1 {
 			t.Errorf("the metric is %v, want 1", got)
 		}
+
+		checkCallsReportLimit(t, network, b)
 	})
+}
+
+// checkCallsReportLimit checks that no call says that a node has caught up with a cluster that has
+// too many spaces.
+func checkCallsReportLimit(t *testing.T, network *memnet.Network, member *fixture.Node) {
+	check := func(call string, err error) {
+		t.Helper()
+		if !errors.Is(err, gossip.ErrStalled) || !strings.Contains(err.Error(), "limit on spaces") {
+			t.Errorf("%s = %v, want ErrStalled with the name of the limit", call, err)
+		}
+	}
+
+	fresh := fixture.StartAlone(t, "device")
+	fillSpaces(t, fresh)
+	here, there := net.Pipe()
+	go func() { _ = member.Sync(t.Context(), there, gossip.SyncConfig{}) }()
+	check("Sync", fresh.Sync(within(t, time.Hour), here, gossip.SyncConfig{}))
+
+	endpoint, err := network.Join("new")
+	fixture.Must(t, err)
+	n, err := gossip.Start(t.Context(), gossip.Config{Name: "new", Transport: endpoint})
+	fixture.Must(t, err)
+	defer n.Close()
+	check("Synced", n.Synced(within(t, time.Hour)))
+	check("Backup", n.Backup(within(t, time.Hour), io.Discard))
 }
