@@ -85,9 +85,7 @@ func TestProblemAlone(t *testing.T) {
 	virtual(t, func(t *testing.T, nw network) {
 		seed := nw.NewAddr().String()
 		a := startPatient(t, nw.defaults("a", seed))
-		if err := a.Synced(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		time.Sleep(5*time.Second + time.Millisecond) // Config.JoinTimeout
 		a.expect(t, transport.ProblemAlone, seed, "connection refused")
 		time.Sleep(5 * time.Minute)
 		if got := len(a.warnings(transport.ProblemAlone)); got != 5 {

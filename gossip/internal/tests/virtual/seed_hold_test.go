@@ -45,6 +45,9 @@ type seedChecker struct {
 
 func (seedChecker) AwaitSeeds(ctx context.Context) <-chan struct{} { return ctx.Done() }
 
+// CheckFounding allows a new cluster, as for a first seed whose other seeds refuse connections.
+func (seedChecker) CheckFounding() error { return nil }
+
 func (s seedChecker) MissingSeeds() []string { return *s.list.missing.Load() }
 
 func (s seedChecker) MissesSeeds() bool {
@@ -102,7 +105,7 @@ func TestHoldForMissingSeeds(t *testing.T) {
 				fixture.Must(t, b.Synced(t.Context()))
 
 				wantHold(t, true, a, b)
-				if !hasReason(a, "seed one:7946") || !hasReason(a, "seed two:7946") || !hasReason(b, "a holds deleted keys") {
+				if !hasReason(a, "seed one:7946") || !hasReason(a, "seed two:7946") || !hasReason(b, "a has not released deleted keys") {
 					t.Errorf("a waits for %q, and b for %q; want both seeds, and a", a.Status().Waiting, b.Status().Waiting)
 				}
 
@@ -175,6 +178,26 @@ func TestSeedHoldFreesExpiredValues(t *testing.T) {
 			if got := n.Status().Stats.Collected; got < 30 || !hasReason(n, "seed:7946") {
 				t.Errorf("%s has collected %d of 100 values, and waits for %q; want 30 or more, and the seed", n.Name, got, n.Status().Waiting)
 			}
+		}
+	})
+}
+
+// The first report after a quiet period has an old safe time, as if its author missed a seed.
+func TestHealthyClusterBlamesNoSeed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		network := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond}})
+		nodes := []*fixture.Node{fixture.Start(t, network, "a"), fixture.Start(t, network, "b"), fixture.Start(t, network, "c")}
+		for range 2 {
+			nodes[0].Delete(t, "key")
+			for range 60 {
+				time.Sleep(time.Second)
+				for _, n := range nodes {
+					if hasReason(n, "seed") {
+						t.Fatalf("%s waits for %q, but has no seeds", n.Name, n.Status().Waiting)
+					}
+				}
+			}
+			time.Sleep(15 * time.Minute)
 		}
 	})
 }

@@ -48,8 +48,8 @@ func TestWholeClusterStarts(t *testing.T) {
 		missing          bool
 		earliest, latest time.Duration
 	}{
-		{"three nodes", 3, false, 0, time.Second},
-		{"forty nodes", 40, false, 0, time.Second},
+		{"three nodes", 3, false, 5 * time.Second, 6 * time.Second},
+		{"forty nodes", 40, false, 5 * time.Second, 6 * time.Second},
 		{"a seed is missing", 3, true, time.Hour, time.Hour + time.Second},
 		{"alone", 1, true, time.Hour, time.Hour},
 	} {

@@ -3,6 +3,7 @@ package virtual
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -110,13 +111,16 @@ type unnamedSeeds struct{ missingSeed }
 
 func (unnamedSeeds) MissesSeeds() bool { return true }
 
-func TestHoldForUnnamedSeeds(t *testing.T) {
+// Such a transport cannot show that a missing seed is stopped, so a new node founds no cluster.
+func TestWaitForUnnamedSeeds(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.Start(t, memnet.New(memnet.Config{}), "a", func(c *gossip.Config) {
 			c.Transport = unnamedSeeds{missingSeed{c.Transport.(*memnet.Endpoint)}}
 			c.ReportInterval = time.Second
 		})
-		fixture.Must(t, a.Synced(t.Context()))
+		if err := a.Synced(within(t, time.Minute)); err == nil || !strings.Contains(err.Error(), "some seeds have not answered") {
+			t.Errorf("Synced = %v, want a timeout that blames the seeds", err)
+		}
 		wantHold(t, true, a)
 	})
 }
