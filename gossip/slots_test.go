@@ -11,6 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 )
 
 // These tests run the code of Example_slots through crashes, partitions, and restarts.
@@ -53,7 +54,7 @@ func (c *slotCluster) start(name string) {
 }
 
 func (c *slotCluster) crash(name string) {
-	c.must(c.Node(name).Close())
+	c.must(fixture.Crash(c.Node(name)))
 	delete(c.tables, name)
 }
 

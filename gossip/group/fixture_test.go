@@ -80,7 +80,7 @@ func (c *cluster) start(name string, options ...func(*group.HostConfig)) *host {
 // crash stops a process without telling anyone.
 func (h *host) crash() {
 	h.t.Helper()
-	fixture.Must(h.t, errors.Join(h.node.Close(), h.Close()))
+	fixture.Must(h.t, errors.Join(fixture.Crash(h.node), h.Close()))
 }
 
 // join joins a group once all news of the directory has arrived, and does not wait for the data.

@@ -72,11 +72,11 @@ func startNodes(ctx context.Context, dir string, p *path) (all nodes, err error)
 func (all nodes) close() (err error) {
 	for _, n := range all {
 		if n.host != nil {
-			err = errors.Join(err, n.host.Close())
+			err = errors.Join(err, cluster.Discard(n.host))
 		}
 	}
 	for _, n := range all {
-		err = errors.Join(err, n.Close())
+		err = errors.Join(err, cluster.Discard(n))
 	}
 	return err
 }

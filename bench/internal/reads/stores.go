@@ -213,7 +213,7 @@ func (f *fixture) writerFor(kind writerKind, index int) *writer {
 
 func (f *fixture) close() (err error) {
 	for _, n := range f.nodes {
-		err = errors.Join(err, n.Close())
+		err = errors.Join(err, cluster.Discard(n))
 	}
 	return err
 }

@@ -181,7 +181,7 @@ func (l *largeNode) close() error {
 	if l.node == nil {
 		return nil
 	}
-	return l.node.Close()
+	return cluster.Discard(l.node)
 }
 
 // peakMemory returns the peak resident memory of this process in bytes. It returns 0 except on

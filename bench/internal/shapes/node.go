@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 )
@@ -97,7 +98,7 @@ func (n *node) close() error {
 	n.closed = true
 	n.stopWatchers()
 	n.watchers.Wait()
-	return n.parent.Close()
+	return cluster.Discard(n.parent)
 }
 
 // stream syncs two nodes over a pipe.

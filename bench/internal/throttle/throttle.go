@@ -453,7 +453,7 @@ func (c *loadedCluster) sample(now time.Duration, shows func(reader, writer, n i
 func (c *loadedCluster) close() error {
 	var errs []error
 	for _, n := range c.nodes {
-		errs = append(errs, n.Close())
+		errs = append(errs, cluster.Discard(n))
 	}
 	return errors.Join(errs...)
 }

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -114,7 +115,7 @@ func simulate[R any](ctx context.Context, seed int64, f func(context.Context, *w
 
 func (w *world) close(ctx context.Context) (err error) {
 	for _, n := range w.nodes {
-		err = errors.Join(err, n.Close())
+		err = errors.Join(err, cluster.Discard(n))
 	}
 	for _, end := range w.ends {
 		err = errors.Join(err, end.Close(ctx))
@@ -159,7 +160,7 @@ func (w *world) startWith(ctx context.Context, cfg gossip.Config) (*node, error)
 // stop closes a node before the world ends.
 func (w *world) stop(n *node) error {
 	w.nodes = slices.DeleteFunc(w.nodes, func(other *node) bool { return other == n })
-	return n.Close()
+	return cluster.Discard(n)
 }
 
 // startLocal starts nodes that are close to each other, and puts p between them and the remote node,

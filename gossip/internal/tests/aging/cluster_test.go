@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 )
 
 const (
@@ -72,7 +73,7 @@ func newCluster(t *testing.T, s scenario) *cluster {
 
 func (c *cluster) close() {
 	for _, p := range c.live {
-		p.node.Close()
+		fixture.Crash(p.node)
 	}
 	time.Sleep(time.Minute) // groups and blob stores stop after their nodes
 	if c.t.Failed() {

@@ -17,6 +17,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -144,7 +145,7 @@ func (c *cluster) crash(p *process) {
 }
 
 func (c *cluster) remove(p *process) {
-	p.node.Close()
+	fixture.Crash(p.node)
 	c.live = slices.DeleteFunc(c.live, func(other *process) bool { return other == p })
 }
 

@@ -198,7 +198,7 @@ func (f *fleet) check(p *pod, call string, err error) {
 
 func (f *fleet) close() {
 	for _, p := range f.pods((*pod).hasData) {
-		p.Close()
+		fixture.Crash(p.Node)
 	}
 	f.tasks.Wait()
 }

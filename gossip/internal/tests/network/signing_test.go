@@ -101,7 +101,7 @@ func TestNameWithoutKey(t *testing.T) {
 	})
 	impostor.Set(t, "key", "forged")
 	testutil.Eventually(t, "bob rejects the forged update", func() bool { return bob.RejectedFrom(t, "amy") > 0 })
-	fixture.Must(t, impostor.Close())
+	fixture.Must(t, impostor.Crash())
 	amy := startSigned(t, "amy", fixture.Join(bob))
 	amy.Set(t, "other key", "genuine")
 	testutil.Eventually(t, "bob has amy's write", bob.Has("other key", "genuine"))

@@ -61,7 +61,7 @@ func newCluster(t *testing.T, s setup, seed uint64) *cluster {
 	})
 	t.Cleanup(func() {
 		for _, n := range c.nodes {
-			n.process.Close()
+			fixture.Crash(n.process.Node)
 		}
 	})
 	return c
@@ -126,7 +126,7 @@ func (c *cluster) logger(name string) *slog.Logger {
 // remove ends a process without notice, unless it has already left.
 func (c *cluster) remove(n *node) {
 	c.net.Crash(n.name)
-	n.process.Close()
+	fixture.Crash(n.process.Node)
 	c.nodes = slices.DeleteFunc(c.nodes, func(other *node) bool { return other == n })
 }
 

@@ -45,7 +45,7 @@ func (r *groupRun) crash(h *groupHost) {
 	r.report.tracef("%s crashes", h.name)
 	node := h.node
 	h.node, h.copies = nil, nil
-	fixture.Must(r.t, r.driver.block(time.Minute, func(context.Context) error { return node.Close() }))
+	fixture.Must(r.t, r.driver.block(time.Minute, func(context.Context) error { return fixture.Crash(node) }))
 }
 
 // stop begins an orderly stop as the manual describes it: Drain, and then one call, each with its own deadline.

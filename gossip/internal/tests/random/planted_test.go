@@ -11,6 +11,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -160,7 +161,7 @@ func TestPlantedBugs(t *testing.T) {
 			await: func(*gossip.Node, context.Context, ...string) error { return gossip.ErrLost },
 		}},
 		{"Leave hands off nothing", restarts, falseLeave, hooks{
-			leave: func(n *gossip.Node, _ context.Context) error { return n.Close() },
+			leave: func(n *gossip.Node, _ context.Context) error { return fixture.Crash(n) },
 		}},
 		{"Leave reports a false loss", slow, falseLoss, hooks{
 			leave: func(n *gossip.Node, ctx context.Context) error {

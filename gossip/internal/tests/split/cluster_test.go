@@ -132,7 +132,7 @@ func (c *cluster) start(side int, name string) *node {
 }
 
 func (n *node) close() {
-	n.Close()
+	fixture.Crash(n.Node)
 	n.host.Close()
 	n.blobs.Close()
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -82,7 +83,7 @@ func TestAwaitAfterPruning(t *testing.T) {
 		c.Partition([]string{"a"})
 		mustAll(t, a.Set(ctx, "order", "paid"))
 		lost := c.Node("a").Token()
-		mustAll(t, c.Node("a").Close())
+		mustAll(t, fixture.Crash(c.Node("a")))
 		c.Heal()
 		attachMap(t, c.Join("a"))
 		time.Sleep(2 * time.Minute)

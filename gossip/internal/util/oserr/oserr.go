@@ -92,6 +92,13 @@ var (
 // ErrUndialable accompanies the error of a dial that is expected to fail even while the peer is running.
 var ErrUndialable = errors.New("the member has announced that it cannot be dialed")
 
+// ErrNotRunning is the error of a call to a stopped node on a simulated network.
+var ErrNotRunning = errors.New("the node has crashed")
+
+// ShowsExit reports whether the error of a call shows that the member's process has exited. Only a
+// refusal does.
+func ShowsExit(err error) bool { return Refused.Match(err) && !errors.Is(err, ErrUndialable) }
+
 // goos is a variable so that tests can check the codes of any system.
 var goos = runtime.GOOS
 

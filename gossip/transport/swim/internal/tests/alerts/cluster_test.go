@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
@@ -185,7 +186,7 @@ func (c *cluster) crash(names ...string) {
 		if c.memnet != nil {
 			c.memnet.Crash(name)
 		}
-		c.process(name).node.Close()
+		fixture.Crash(c.process(name).node)
 	}
 }
 

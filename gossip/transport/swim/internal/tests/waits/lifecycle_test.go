@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -24,7 +25,7 @@ func (c *cluster) replace(old *node, way string) *node {
 	c.within("Confirm before a stop", c.confirmation(), confirm(old, gossip.All))
 	c.remove(old)
 	if way == "crash" {
-		c.must(old.Close())
+		c.must(fixture.Crash(old.Node))
 		c.sleepUpTo(tick)
 	} else {
 		c.within("Leave", c.departure(), old.Leave)
