@@ -4,7 +4,6 @@ package random
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -110,27 +109,42 @@ func (c *client) burst(s *server) {
 	}
 }
 
-// probe starts a probe between two servers, if they belong to a connected majority.
+// probe writes a new key on one server. It then calls Confirm there, and Await on another server.
+// The calls run at the same time, because each would give the write time to arrive for the other.
 func (c *client) probe(servers []*server) {
 	pair := some(c.rand, servers, 2)
-	if len(pair) < 2 || !c.d.oracle.hasMajority(pair[0], pair[1]) {
+	if len(pair) < 2 {
+		return
+	}
+	writer, reader := pair[0], pair[1]
+	key := c.newKey("probe")
+	if !c.write(writer, func(ctx context.Context) error { return writer.data.SetTTL(ctx, key, key, 2*callTimeout) }) {
 		return
 	}
 
-	p := c.d.oracle.beginProbe(pair[0], pair[1])
+	p := c.d.oracle.beginProbe(key, writer, reader)
+	token := writer.node.Token()
 	c.d.background(func() func() {
-		err := confirmAndAwait(pair[0], pair[1])
-		return func() { c.d.oracle.endProbe(p, err) }
+		err := await(reader, token)
+		value, _ := reader.data.Get(key)
+		return func() { c.d.oracle.onAwait(p, err, value == key) }
+	})
+
+	copies := pick(c.rand, []gossip.Copies{gossip.Majority, gossip.Majority, 2})
+	c.d.background(func() func() {
+		err := confirm(writer, copies)
+		return func() { c.d.oracle.onConfirm(p, copies, err) }
 	})
 }
 
-// confirmAndAwait makes a write, waits until a majority has it, and waits for it on the reader.
-func confirmAndAwait(writer, reader *server) error {
+func confirm(s *server, copies gossip.Copies) error {
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
-	if err := writer.data.Set(ctx, "probe", "v"); err != nil {
-		return err
-	}
-	token := writer.node.Token()
-	return errors.Join(writer.node.Confirm(ctx, gossip.Majority), reader.node.Await(ctx, token))
+	return s.node.Confirm(ctx, copies)
+}
+
+func await(s *server, token string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+	defer cancel()
+	return s.node.Await(ctx, token)
 }

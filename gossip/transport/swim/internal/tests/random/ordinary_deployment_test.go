@@ -24,21 +24,35 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// These are the settings of the production checklist.
 const (
-	checklistJoinTimeout = time.Minute
-	checklistRemoveAfter = time.Hour
-	checklistLeave       = 20 * time.Second
-	checklistSeeds       = 3
+	removeAfter  = 10 * time.Minute // the default of Config.RemoveAfter
+	leaveTimeout = 20 * time.Second
+	readyTimeout = 30 * time.Second // how long a rollout waits for a server before it stalls
 )
 
-// A setup holds the choices that the checklist leaves to the user.
+// A setup holds the choices that every user must make.
 type setup struct {
 	size       int
 	stored     bool // servers have Config.Dir
-	discovers  bool // servers use Config.Discover, instead of the addresses of the first three
-	autoscaled bool // each process has a new name, and Config.ExcludeAfter is set
+	hasService bool // the only seed is a name for all running servers; see ordinary_seeds_test.go
+	autoscaled bool // each process has a new name
 }
+
+// A release is a version of the service's configuration.
+type release string
+
+const (
+	goodRelease release = "good"
+	wrongNames  release = "wrong names" // the seeds have no DNS records
+	wrongPort   release = "wrong port"  // the seeds refuse connections
+	wrongKey    release = "wrong key"
+	fenced      release = "fenced" // a firewall refuses all traffic with other releases
+)
+
+var badReleases = []release{wrongNames, wrongPort, wrongKey, fenced}
+
+// isolates reports whether the servers of a release can talk only to each other.
+func (r release) isolates() bool { return r == wrongKey || r == fenced }
 
 // A machine is a node's name, address, and directory. It runs one server at a time.
 type machine struct {
@@ -47,6 +61,9 @@ type machine struct {
 	dir    string
 	server *server // the latest one
 	gone   bool    // it will run no further server
+
+	hasData  bool // its directory has been synced
+	isMember bool // it has not called Leave since it took part in an agreement of all servers
 }
 
 // A phase is a stage in the life of a server.
@@ -62,6 +79,7 @@ const (
 // A server is one process of a user's service.
 type server struct {
 	machine *machine
+	release release
 	host    *host
 	phase   phase
 	node    *gossip.Node // nil until Start has returned
@@ -69,6 +87,10 @@ type server struct {
 	log     fixture.Log
 	cancel  context.CancelFunc // interrupts Start and Synced
 
+	hasResolved bool // DNS has worked at some time since it started
+	isAtLimit   bool // see avoidLimits
+
+	agreed bool    // it was running when all servers last agreed
 	left   bool    // all other servers could see it leave
 	island *island // nil until it is synced
 }
@@ -97,10 +119,11 @@ type deployment struct {
 	machines []*machine
 	servers  []*server // including those that have stopped
 
-	seeds          []*machine
-	discovered     atomic.Pointer[[]string] // nil while discovery fails
-	discoveryFails bool
-	cutOff         map[string]bool // the machines on the far side of the partition
+	release  release // of the servers that start from now on
+	seeds    []*machine
+	records  atomic.Pointer[dnsRecords] // nil while DNS fails
+	dnsFails bool
+	cutOff   map[string]bool // the machines on the far side of the partition
 
 	pending int         // background calls that have not reported
 	results chan func() // what they report
@@ -110,6 +133,7 @@ type deployment struct {
 func newDeployment(t *testing.T, seed uint64, s setup) *deployment {
 	d := &deployment{
 		setup:   s,
+		release: goodRelease,
 		t:       t,
 		history: &history{begin: time.Now()},
 		net:     newNetwork(seed),
@@ -123,7 +147,7 @@ func newDeployment(t *testing.T, seed uint64, s setup) *deployment {
 	for range s.size {
 		d.addMachine(false)
 	}
-	d.seeds = d.machines[:checklistSeeds:checklistSeeds]
+	d.seeds = d.machines[:seedCount:seedCount]
 	return d
 }
 
@@ -137,6 +161,7 @@ func (d *deployment) background(call func() func()) {
 func (d *deployment) wait(duration time.Duration) {
 	for range max(duration/time.Second, 1) {
 		for step := time.After(time.Second); step != nil; {
+			d.avoidLimits()
 			select {
 			case handle := <-d.results:
 				d.pending--
@@ -164,8 +189,14 @@ func (d *deployment) in(phases ...phase) []*server {
 	return slices.DeleteFunc(slices.Clone(d.servers), func(s *server) bool { return !slices.Contains(phases, s.phase) })
 }
 
-// reaches reports whether no partition separates two machines.
-func (d *deployment) reaches(a, b *machine) bool { return d.cutOff[a.name] == d.cutOff[b.name] }
+// onSameSide reports whether no partition separates two machines.
+func (d *deployment) onSameSide(a, b *machine) bool { return d.cutOff[a.name] == d.cutOff[b.name] }
+
+// reaches reports whether no partition, firewall, or key separates two servers.
+func (d *deployment) reaches(a, b *server) bool {
+	isIsolated := a.release != b.release && (a.release.isolates() || b.release.isolates())
+	return !isIsolated && d.onSameSide(a.machine, b.machine)
+}
 
 // addMachine adds a machine on one side of the partition, if there is one.
 func (d *deployment) addMachine(isCutOff bool) *machine {
@@ -204,44 +235,23 @@ func (d *deployment) setSides(cutOff map[string]bool) {
 	d.net.change(func() { d.net.cutOff = cutOff })
 }
 
-func (d *deployment) setDiscoveryFails(fails bool) {
-	if fails != d.discoveryFails {
-		d.history.notef("discovery fails: %t", fails)
+func (d *deployment) setRelease(r release) {
+	if r != d.release {
+		d.history.notef("the release is now %q", r)
 	}
-	d.discoveryFails = fails
-	d.updateDiscovery()
-}
-
-// updateDiscovery lists the running servers on both sides of the partition.
-func (d *deployment) updateDiscovery() {
-	if d.discoveryFails {
-		d.discovered.Store(nil)
-		return
-	}
-
-	var addrs []string
-	for _, s := range d.in(starting, serving, leaving) {
-		addrs = append(addrs, s.machine.addr.String())
-	}
-	d.discovered.Store(&addrs)
-}
-
-func (d *deployment) discover(context.Context) ([]string, error) {
-	if addrs := d.discovered.Load(); addrs != nil {
-		return *addrs, nil
-	}
-	return nil, errors.New("discovery is down")
+	d.release = r
 }
 
 // start starts servers at the same time, and does not wait for them.
 func (d *deployment) start(machines ...*machine) (started []*server) {
 	for _, m := range machines {
 		d.history.notef("%s starts", m.name)
-		m.server = &server{machine: m, host: &host{net: d.net, name: m.name, onClose: func() {}}}
+		h := &host{net: d.net, name: m.name, onClose: func() {}, fenced: d.release == fenced}
+		m.server = &server{machine: m, release: d.release, host: h}
 		started = append(started, m.server)
 	}
 	d.servers = append(d.servers, started...)
-	d.updateDiscovery() // before any of them looks for the others
+	d.updateDNS() // before any of them looks for the others
 
 	for _, s := range started {
 		ctx, cancel := context.WithCancel(d.t.Context())
@@ -254,7 +264,8 @@ func (d *deployment) start(machines ...*machine) (started []*server) {
 	return started
 }
 
-// startNode starts a node with the checklist's settings.
+// startNode starts a node with default settings. It starts the transport itself, as gossip.Start
+// would, to connect it to the virtual network.
 func (d *deployment) startNode(ctx context.Context, s *server) (*gossip.Node, error) {
 	m := s.machine
 	logger := slog.New(slog.NewTextHandler(&s.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -262,33 +273,24 @@ func (d *deployment) startNode(ctx context.Context, s *server) (*gossip.Node, er
 		logger = slog.New(slog.NewTextHandler(io.MultiWriter(&s.log, serverLog{d.history}), nil))
 	}
 
-	swimConfig := swim.Config{
-		Name: m.name, Bind: m.addr.String(), Key: bytes.Repeat([]byte{7}, 32), RemoveAfter: checklistRemoveAfter,
-		MaxStream: 16 << 20, Logger: logger.With("node", m.name),
+	key := bytes.Repeat([]byte{7}, 32)
+	if s.release == wrongKey {
+		key[0]++
 	}
-	if d.discovers {
-		swimConfig.Discover = d.discover
-	} else {
-		for _, seed := range d.seeds {
-			swimConfig.Join = append(swimConfig.Join, seed.addr.String())
-		}
+	swimConfig := swim.Config{
+		Name: m.name, Bind: m.addr.String(), Join: d.seedList(s.release), Key: key,
+		Logger: logger.With("node", m.name),
 	}
 	hooks := testhook.HooksOf(&swimConfig)
 	hooks.Listen = s.host.listen
 	hooks.Dial = s.host.dial
+	hooks.ResolveHost = d.resolve
 	tr, err := swim.Start(ctx, swimConfig)
 	if err != nil {
 		return nil, err
 	}
 
-	config := gossip.Config{
-		Name: m.name, Transport: tr, Dir: m.dir, Logger: logger,
-		JoinTimeout: checklistJoinTimeout, RemoveAfter: checklistRemoveAfter,
-	}
-	if d.autoscaled {
-		config.ExcludeAfter = checklistRemoveAfter
-	}
-	return gossip.Start(context.Background(), config)
+	return gossip.Start(context.Background(), gossip.Config{Name: m.name, Dir: m.dir, Transport: tr, Logger: logger})
 }
 
 // A serverLog adds log lines to a history.
@@ -320,6 +322,7 @@ func (d *deployment) onStarted(ctx context.Context, s *server, node *gossip.Node
 			if err == nil && s.phase == starting {
 				s.phase = serving
 				d.oracle.onSynced(s)
+				s.machine.hasData = d.stored
 			}
 		}
 	})
@@ -362,8 +365,9 @@ func (d *deployment) leave(servers ...*server) {
 		}
 		d.history.notef("%s leaves (for good: %t)", s, s.machine.gone)
 		s.phase = leaving
+		s.machine.isMember = false
 		d.background(func() func() {
-			ctx, cancel := context.WithTimeout(context.Background(), checklistLeave)
+			ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 			defer cancel()
 			err := stop(ctx)
 			return func() {
@@ -373,7 +377,7 @@ func (d *deployment) leave(servers ...*server) {
 		})
 	}
 
-	if !d.waitUntil(2*checklistLeave, func() bool { return len(d.in(leaving)) == 0 }) {
+	if !d.waitUntil(2*leaveTimeout, func() bool { return len(d.in(leaving)) == 0 }) {
 		d.oracle.failf(failedCall, "%v are still leaving", d.in(leaving))
 	}
 }
@@ -382,15 +386,17 @@ func (d *deployment) onStopped(s *server, hasLeft bool) {
 	s.cancel()
 	_ = s.node.Close() // it may have stopped already
 	s.phase = stopped
-	d.updateDiscovery()
+	d.updateDNS()
 	d.oracle.onStopped(s, hasLeft)
 }
 
-// awaitSync waits for the sync of servers, as an orchestrator waits for readiness.
+// awaitSync waits for the sync of servers, as an orchestrator waits for readiness. It reports
+// whether all of them are ready.
 func (d *deployment) awaitSync(servers ...*server) bool {
-	return d.waitUntil(checklistJoinTimeout+20*time.Second, func() bool {
+	d.waitUntil(readyTimeout, func() bool {
 		return !slices.ContainsFunc(servers, func(s *server) bool { return s.phase == starting })
 	})
+	return !slices.ContainsFunc(servers, func(s *server) bool { return s.phase != serving })
 }
 
 // successorOf returns the machine for the process that replaces a stopped one.

@@ -6,33 +6,40 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
 // This file allows the outcomes under "What can go wrong" in gossip/docs/guarantees.md, and no
 // others. It knows the operator's actions and the client's calls. From the nodes, it reads only
-// their data and their member lists. No fault lasts as long as Config.RemoveAfter.
+// their data and their member lists. No fault lasts as long as Config.RemoveAfter, and no history
+// reaches the limits of the rule for founding a cluster; see avoidLimits.
 
 const (
-	lostWrite   rule = "lost write"
-	lostDelete  rule = "lost delete"
-	lostHandoff rule = "lost handoff"
-	stalledCall rule = "stalled call"
-	failedCall  rule = "failed call"
+	lostWrite    rule = "lost write"
+	lostDelete   rule = "lost delete"
+	lostHandoff  rule = "lost handoff"
+	falseSync    rule = "false sync"
+	falseAwait   rule = "false Await"
+	falseConfirm rule = "false Confirm"
+	stalledCall  rule = "stalled call"
+	failedCall   rule = "failed call"
 )
 
-// callTimeout bounds a write followed by Confirm and Await, within a connected majority.
+// callTimeout bounds a write, Confirm, or Await within a connected majority.
 const callTimeout = 10 * time.Second
 
 // An island is a set of servers that have synced with each other. A server that syncs without
-// reaching a synced one founds a new island.
+// reaching a synced one founds a new island. It must have stored data, unless all data is lost.
 type island struct {
-	founder    *server
-	missedSeed bool // the founder could not reach all of its seeds, so it must expect another island
+	founder *server
+	hadLeft bool // the founder continued with stored data, but was no longer a member
 }
 
 // An entry is what the client has done with one key. It sets each key once.
 type entry struct {
 	writer    *island
+	isSettled bool // all servers have agreed since the write
 	mayBeLost bool // all servers that showed the key have lost their state
 
 	// The client follows each delete with a write of a receipt, on the same server. So a cluster
@@ -52,9 +59,7 @@ type outcomes struct {
 	disks   map[*machine]map[string]string // what each stored machine showed when it last stopped
 	main    *island                        // the island of all servers before the current outage
 
-	// These describe the current outage.
-	holdEnded     bool // a founder that missed a seed has stopped, and left its island to others
-	bothCollected bool // each side may have collected what the other has not seen
+	bothCollected bool // in this outage, each side may have collected what the other has not seen
 }
 
 func newOutcomes(d *deployment) *outcomes {
@@ -69,12 +74,18 @@ func (o *outcomes) failf(r rule, format string, args ...any) {
 func (o *outcomes) peersOf(s *server, phases ...phase) []*server {
 	live := s.livePeers()
 	return slices.DeleteFunc(o.d.in(phases...), func(peer *server) bool {
-		return !slices.Contains(live, peer.machine.name) || !o.d.reaches(s.machine, peer.machine)
+		return !slices.Contains(live, peer.machine.name) || !o.d.reaches(s, peer)
 	})
 }
 
-// onSynced assigns a server to an island.
+// onSynced checks that a server has the data from before the outage, and assigns it to an island.
 func (o *outcomes) onSynced(s *server) {
+	for key, e := range o.entries {
+		if e.isSettled && !e.isDeleted && !e.mayBeLost && !s.shows(key) {
+			o.failf(falseSync, "Synced of %s returned nil, but it lacks %s", s, key)
+		}
+	}
+
 	for _, peer := range o.peersOf(s, serving, leaving) {
 		if s.island == nil || (peer.island != nil && peer.island == o.main) {
 			s.island = peer.island
@@ -85,25 +96,8 @@ func (o *outcomes) onSynced(s *server) {
 		return
 	}
 
-	s.island = &island{founder: s, missedSeed: o.missesSeed(s)}
-	o.d.history.notef("%s is synced, and founds an island (missed a seed: %t)", s, s.island.missedSeed)
-	hasRival := slices.ContainsFunc(o.d.in(serving, leaving), func(other *server) bool { return other != s })
-	if hasRival && !s.island.missedSeed {
-		o.bothCollected = true // all seeds have restarted together
-	}
-}
-
-// missesSeed reports whether some seed of s has been out of its reach since it started.
-func (o *outcomes) missesSeed(s *server) bool {
-	d := o.d
-	isMissing := func(m *machine) bool {
-		return !d.reaches(s.machine, m) || m.server == nil || m.server.phase == stopped
-	}
-	if !d.discovers {
-		return slices.ContainsFunc(d.seeds, isMissing)
-	}
-	isCutOff := func(other *server) bool { return isMissing(other.machine) }
-	return d.discoveryFails || slices.ContainsFunc(d.in(starting, serving, leaving), isCutOff)
+	s.island = &island{founder: s, hadLeft: s.machine.hasData && !s.machine.isMember}
+	o.d.history.notef("%s is synced, and founds an island (had left: %t)", s, s.island.hadLeft)
 }
 
 // onStopped accounts for the state of a server that has stopped. hasLeft reports whether Leave or
@@ -111,14 +105,8 @@ func (o *outcomes) missesSeed(s *server) bool {
 func (o *outcomes) onStopped(s *server, hasLeft bool) {
 	d := o.d
 	others := d.in(starting, serving, leaving)
-	isApart := func(other *server) bool { return !d.reaches(s.machine, other.machine) || other.island != s.island }
+	isApart := func(other *server) bool { return !d.reaches(s, other) || other.island != s.island }
 	s.left = hasLeft && !slices.ContainsFunc(others, isApart)
-
-	isFounder := s.island != nil && s.island.founder == s && s.island != o.main
-	if isFounder && slices.ContainsFunc(others, func(other *server) bool { return other.island == s.island }) {
-		o.holdEnded = true
-		o.bothCollected = true
-	}
 
 	o.disks[s.machine] = maps.Collect(s.data.All())
 	if !d.stored || s.machine.gone {
@@ -170,6 +158,10 @@ func (o *outcomes) onDelete(s *server, key string, wasShown bool) {
 	e.isDeleted = true
 	e.deleter = s.island
 	e.wasUnseen = !wasShown
+
+	// No node keeps tombstones for one that has left, although it can restart alone from its
+	// directory. A delete need not beat the writes that it has not seen from there.
+	e.mayReturn = e.wasUnseen && e.writer.hadLeft && e.writer != e.deleter
 }
 
 // onBurst records that more than Config.DeadMargin will expire during an outage.
@@ -178,7 +170,7 @@ func (o *outcomes) onBurst() { o.bothCollected = true }
 // hasMajority reports whether two servers belong to a connected majority of all names that count.
 func (o *outcomes) hasMajority(a, b *server) bool {
 	isWithA := func(s *server) bool {
-		return s != nil && s.phase == serving && s.island == o.main && o.d.reaches(a.machine, s.machine)
+		return s != nil && s.phase == serving && s.island == o.main && o.d.reaches(a, s)
 	}
 	connected, all := 0, 0
 	for _, m := range o.d.machines {
@@ -195,27 +187,66 @@ func (o *outcomes) hasMajority(a, b *server) bool {
 // unreachableFrom returns the names that may still count as voters, but that s cannot reach.
 func (o *outcomes) unreachableFrom(s *server) (names []string) {
 	for _, m := range o.d.machines {
-		if m.server != nil && !m.server.left && (m.server.phase != serving || !o.d.reaches(s.machine, m)) {
+		if m.server != nil && !m.server.left && (m.server.phase != serving || !o.d.reaches(s, m.server)) {
 			names = append(names, m.name)
 		}
 	}
 	return names
 }
 
-// A probe is a write followed by Confirm, and by Await on another server.
+// A probe is a write of a new key, followed by Confirm, and by Await on another server.
 type probe struct {
+	key            string
 	writer, reader *server
 	hadMajority    bool
 	unreachable    []string
 }
 
-func (o *outcomes) beginProbe(writer, reader *server) probe {
-	return probe{writer, reader, o.hasMajority(writer, reader), o.unreachableFrom(writer)}
+func (o *outcomes) beginProbe(key string, writer, reader *server) probe {
+	return probe{key, writer, reader, o.hasMajority(writer, reader), o.unreachableFrom(writer)}
 }
 
-// endProbe checks the result of a probe. One stall is allowed: both sides have collected, and a
-// voter is unreachable.
-func (o *outcomes) endProbe(p probe, err error) {
+// onAwait checks the result of Await. wasShown reports whether the reader then showed the key.
+func (o *outcomes) onAwait(p probe, err error, wasShown bool) {
+	if err == nil && !wasShown {
+		o.failf(falseAwait, "Await on %s returned nil, but it lacked %s from %s", p.reader, p.key, p.writer)
+	}
+	o.checkStall(p, err)
+}
+
+// onConfirm checks the result of Confirm.
+func (o *outcomes) onConfirm(p probe, copies gossip.Copies, err error) {
+	o.checkStall(p, err)
+	if err != nil {
+		return
+	}
+
+	holders := map[*machine]bool{}
+	for _, s := range o.d.servers {
+		if s.node != nil && s.shows(p.key) {
+			holders[s.machine] = true
+		}
+	}
+	want := int(copies)
+	if copies == gossip.Majority {
+		want = o.minMembers(p.writer)/2 + 1
+	}
+	if len(holders) < want {
+		o.failf(falseConfirm, "Confirm on %s returned nil with %d copies of %s, want at least %d", p.writer, len(holders), p.key, want)
+	}
+}
+
+// minMembers returns the number of servers that s must count as members, even if they are cut off.
+func (o *outcomes) minMembers(s *server) int {
+	if !s.agreed {
+		return 1
+	}
+	return len(slices.DeleteFunc(o.d.in(serving), func(other *server) bool { return !other.agreed }))
+}
+
+// checkStall checks that a call of a probe succeeded within a connected majority. One stall is
+// allowed: both sides have collected, and a voter is unreachable.
+func (o *outcomes) checkStall(p probe, err error) {
 	if err == nil || !p.hadMajority || !o.hasMajority(p.writer, p.reader) {
 		return
 	}
@@ -252,12 +283,14 @@ func (o *outcomes) endOutage() {
 	o.main = &island{founder: servers[0]}
 	for _, s := range servers {
 		s.island = o.main
+		s.agreed = true
+		s.machine.isMember = true
 	}
 	for _, e := range o.entries {
 		e.writer = o.main
+		e.isSettled = true
 	}
 	clear(o.disks)
-	o.holdEnded = false
 	o.bothCollected = false
 }
 
@@ -270,11 +303,6 @@ func (o *outcomes) checkEntry(s *server, key string) {
 		return
 	}
 
-	// A delete need not beat a write that it has not seen, if its island had no reason to expect
-	// the writer's. A missing seed stands only for the main island.
-	expectsMain := e.deleter.missedSeed && !o.holdEnded
-	isUnexpected := e.deleter != e.writer && (e.writer != o.main || !expectsMain)
-	e.mayReturn = e.mayReturn || (e.wasUnseen && isUnexpected)
 	if s.shows(key) && s.shows(receiptOf(key)) && !e.mayReturn {
 		o.failf(lostDelete, "%s is back (unseen by the deleter, on the island of %s: %t)", key, e.deleter.founder, e.wasUnseen)
 	}

@@ -3,8 +3,11 @@
 package random
 
 import (
+	"errors"
 	"strings"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
 // ordinaryScripts are the outages that TestOrdinaryUse always plays.
@@ -13,88 +16,140 @@ var ordinaryScripts = []struct {
 	setup setup
 	play  func(*operator)
 }{
-	{"lone node deletes", setup{size: 3, discovers: true}, playLoneNode},
-	{"lone node restarts", setup{size: 3, stored: true}, playLoneRestart},
-	{"new node crashes", setup{size: 3, discovers: true}, playDeadStranger},
-	{"both sides collect", setup{size: 16, discovers: true}, playMerge},
-	{"dead voter", setup{size: 3, discovers: true}, playDeadVoter},
-	{"dead member on each side", setup{size: 4, discovers: true}, playDeadMembers},
+	{"rollout without DNS", setup{size: 3, hasService: true, autoscaled: true}, playRolloutWithoutDNS},
+	{"rollout with wrong names", setup{size: 3, hasService: true, autoscaled: true}, playRollout(wrongNames)},
+	{"rollout with wrong port", setup{size: 3, hasService: true, autoscaled: true}, playRollout(wrongPort)},
+	{"rollout with wrong key", setup{size: 3}, playRollout(wrongKey)},
+	{"rollout with refusals", setup{size: 3, hasService: true, autoscaled: true}, playRollout(fenced)},
+	{"new node restarts", setup{size: 3, stored: true}, playNewRestart},
+	{"stored node restarts", setup{size: 3, stored: true}, playStoredRestart},
+	{"dead voter", setup{size: 3, hasService: true}, playDeadVoter},
+	{"dead member on each side", setup{size: 4, hasService: true}, playDeadMembers},
+	{"both sides collect", setup{size: 16, hasService: true}, playMerge},
+	{"dead voter after both collect", setup{size: 3, hasService: true}, playBlockedMerge},
 }
 
-// startAlone starts a new server while discovery fails, and waits until it is synced.
-func (op *operator) startAlone() *server {
-	op.setDiscoveryFails(true)
-	s := op.start(op.addMachine(false))[0]
-	op.awaitSync(s)
-	return s
+// playRollout returns a script that tries to replace all servers with a bad release. The data must
+// be whole after the repair.
+func playRollout(r release) func(*operator) {
+	return func(op *operator) {
+		op.setRelease(r)
+		op.rollOut(op.in(serving))
+		op.recover()
+
+		for key, e := range op.oracle.entries {
+			if e.mayBeLost {
+				op.oracle.failf(lostWrite, "the rollout has erased %s", key)
+			}
+		}
+	}
 }
 
-// startCutOff starts a new server behind a partition, and waits until it is synced. With discovery,
-// such servers find each other.
-func (op *operator) startCutOff() *server {
-	s := op.start(op.addMachine(true))[0]
-	op.awaitSync(s)
-	return s
+func playRolloutWithoutDNS(op *operator) {
+	op.setDNSFails(true)
+	playRollout(goodRelease)(op)
 }
 
-// A new server deletes keys that it has never seen, long before it finds its cluster.
-func playLoneNode(op *operator) {
-	op.startAlone()
-	op.wait(40 * time.Second)
-	op.recover()
+// startCutOff starts new servers behind the partition. With a service, they find each other.
+func (op *operator) startCutOff(count int) (started []*server) {
+	for range count {
+		started = append(started, op.start(op.addMachine(true))...)
+	}
+	op.awaitSync(started...)
+	return started
 }
 
-// The server still keeps those deletes after a restart.
-func playLoneRestart(op *operator) {
-	s := op.startCutOff()
-	op.wait(10 * time.Second)
+// A new server reaches no seed. A restart does not make its empty directory pass as stored data.
+func playNewRestart(op *operator) {
+	s := op.startCutOff(1)[0]
 	op.leave(s)
 	op.awaitSync(op.start(s.machine)...)
-	op.wait(20 * time.Second)
 	op.recover()
 }
 
-// Two new servers work behind a partition. One crashes, and the other then meets the cluster.
-func playDeadStranger(op *operator) {
-	op.startCutOff()
-	second := op.startCutOff()
-	op.wait(time.Minute)
-	op.crash(second, true)
-	op.wait(10 * time.Second)
-	op.heal()
-	op.wait(time.Minute)
-	op.recover()
-}
-
-// A new server frees expired values while it is alone, so all servers must compare their data.
-func playMerge(op *operator) {
-	op.client.burst(op.startAlone())
-	op.wait(20 * time.Second)
-	op.setDiscoveryFails(false)
+// A server continues with its stored data behind a partition. Each side deletes keys that it has
+// never seen.
+func playStoredRestart(op *operator) {
+	s := op.servers[2]
+	op.crash(s, false)
+	op.partition(s.machine)
+	if !op.awaitSync(op.start(s.machine)...) {
+		op.oracle.failf(stalledCall, "%s does not continue with its stored data", s)
+	}
 	op.wait(45 * time.Second)
 	op.recover()
 }
 
-// One of two new servers is down during such a merge. It is still a voter.
+// Two new servers wait behind a partition. One is down when it ends.
 func playDeadVoter(op *operator) {
-	first, second := op.startCutOff(), op.startCutOff()
-	op.client.burst(first)
-	op.wait(time.Minute)
-	op.mergeWithout(second)
+	waiting := op.startCutOff(2)
+	op.mergeWithout(waiting[1])
+	op.expectNoStall()
 }
 
-// Each side has lost a server, and has excluded it. They are not voters, but still members.
+// The cluster has lost a server too.
 func playDeadMembers(op *operator) {
-	old := op.servers[3]
-	first, second := op.startCutOff(), op.startCutOff()
-	op.startCutOff()
-	op.client.burst(first)
-	op.wait(time.Minute)
-	op.mergeWithout(old, second)
+	waiting := op.startCutOff(3)
+	op.mergeWithout(op.servers[3], waiting[1])
+	op.expectNoStall()
 }
 
-// mergeWithout crashes servers, and then ends the partition. The calls between two old servers must
-// stall with errors that name the first of those servers, and retiring it must end the stall.
+// expectNoStall checks that the calls between two old servers succeed without any Retire. Servers
+// that were never ready got no writes, so they have collected nothing.
+func (op *operator) expectNoStall() {
+	writer, reader := op.servers[0], op.servers[1]
+	if err := op.confirmAndAwait(writer, reader); err != nil {
+		op.oracle.failf(stalledCall, "after the partition: %q", err)
+	}
+	if lines := writer.log.Lines(blockedWarning); len(lines) > 0 {
+		op.oracle.failf(stalledCall, "%s logs %q, want no such warning", writer, lines)
+	}
+	op.recover()
+}
+
+// A program writes without waiting for the sync. Its node frees the expired values while it is
+// alone, so all servers must compare their data.
+func playMerge(op *operator) {
+	op.setDNSFails(true)
+	s := op.start(op.addMachine(false))[0]
+	op.awaitStart(s)
+	op.client.burst(s)
+	op.wait(time.Minute)
+
+	op.setDNSFails(false)
+	op.wait(45 * time.Second)
+	op.recover()
+}
+
+// One of two new servers is down during such a merge. The calls between two old servers must stall
+// with errors that name it, and retiring it must end the stall.
+func playBlockedMerge(op *operator) {
+	waiting := op.startCutOff(2)
+	op.client.burst(waiting[0])
+	op.wait(time.Minute)
+	dead := waiting[1]
+	op.mergeWithout(dead)
+
+	writer, reader := op.servers[0], op.servers[1]
+	if err := op.confirmAndAwait(writer, reader); err == nil || !namesRemedy(err.Error(), dead) {
+		op.oracle.failf(stalledCall, "with %v down, the calls return %v, want errors that name it and Retire", dead, err)
+	}
+	if lines := writer.log.Lines(blockedWarning); len(lines) != 1 || !namesRemedy(lines[0], dead) {
+		op.oracle.failf(stalledCall, "with %v down, %s logs %q, want one warning that names it and Retire", dead, writer, lines)
+	}
+
+	if err := writer.node.Retire(op.t.Context(), dead.machine.name); err != nil {
+		op.oracle.failf(failedCall, "Retire: %v", err)
+	}
+	if err := op.confirmAndAwait(writer, reader); err != nil {
+		op.oracle.failf(stalledCall, "after Retire: %q", err)
+	}
+	op.recover()
+}
+
+const blockedWarning = "Confirm and Await must wait"
+
+// mergeWithout crashes servers for good, and then ends the partition.
 func (op *operator) mergeWithout(dead ...*server) {
 	for _, s := range dead {
 		op.crash(s, true)
@@ -104,22 +159,23 @@ func (op *operator) mergeWithout(dead ...*server) {
 	op.wait(time.Minute)
 	op.heal()
 	op.wait(time.Minute)
+}
 
-	writer, reader := op.servers[0], op.servers[1]
-	if err := confirmAndAwait(writer, reader); err == nil || !namesRemedy(err.Error(), dead[0]) {
-		op.oracle.failf(stalledCall, "with %v down, the calls return %v, want errors that name it and Retire", dead, err)
-	}
-	if lines := writer.log.Lines("Confirm and Await must wait"); len(lines) != 1 || !namesRemedy(lines[0], dead[0]) {
-		op.oracle.failf(stalledCall, "with %v down, %s logs %q, want one warning that names it and Retire", dead, writer, lines)
-	}
+// confirmAndAwait makes a write, waits until a majority has it, and waits for it on the reader.
+func (op *operator) confirmAndAwait(writer, reader *server) (err error) {
+	op.client.set(writer, op.client.newKey("k"))
+	token := writer.node.Token()
 
-	if err := writer.node.Retire(op.t.Context(), dead[0].machine.name); err != nil {
-		op.oracle.failf(failedCall, "Retire: %v", err)
-	}
-	if err := confirmAndAwait(writer, reader); err != nil {
-		op.oracle.failf(stalledCall, "after Retire: %q", err)
-	}
-	op.recover()
+	isDone := false
+	op.background(func() func() {
+		result := errors.Join(confirm(writer, gossip.Majority), await(reader, token))
+		return func() {
+			err = result
+			isDone = true
+		}
+	})
+	op.waitUntil(3*callTimeout, func() bool { return isDone })
+	return err
 }
 
 // namesRemedy reports whether each line of a text names a server and Retire.
