@@ -19,7 +19,7 @@ var ordinaryScripts = []struct {
 	{"rollout without DNS", setup{size: 3, hasService: true, autoscaled: true}, playRolloutWithoutDNS},
 	{"rollout with wrong names", setup{size: 3, hasService: true, autoscaled: true}, playRollout(wrongNames)},
 	{"rollout with wrong port", setup{size: 3, hasService: true, autoscaled: true}, playRollout(wrongPort)},
-	{"rollout with wrong key", setup{size: 3}, playRollout(wrongKey)},
+	{"rollout with wrong key", setup{size: 3, hasService: true, autoscaled: true}, playRolloutWithWrongKey},
 	{"rollout with refusals", setup{size: 3, hasService: true, autoscaled: true}, playRollout(fenced)},
 	{"new node restarts", setup{size: 3, stored: true}, playNewRestart},
 	{"stored node restarts", setup{size: 3, stored: true}, playStoredRestart},
@@ -48,6 +48,15 @@ func playRollout(r release) func(*operator) {
 func playRolloutWithoutDNS(op *operator) {
 	op.setDNSFails(true)
 	playRollout(goodRelease)(op)
+}
+
+// The new servers outnumber the old ones, so only the rejected key keeps them from founding a cluster.
+func playRolloutWithWrongKey(op *operator) {
+	op.setRelease(wrongKey)
+	for range op.size + 1 {
+		op.start(op.addMachine(false))
+	}
+	playRollout(wrongKey)(op)
 }
 
 // startCutOff starts new servers behind the partition. With a service, they find each other.
@@ -126,7 +135,13 @@ func playMerge(op *operator) {
 func playBlockedMerge(op *operator) {
 	waiting := op.startCutOff(2)
 	op.client.burst(waiting[0])
-	op.wait(time.Minute)
+
+	// Both go on writing, so that neither side can repair the other in one step.
+	for range 60 {
+		op.client.set(waiting[0], op.client.newKey("k"))
+		op.client.setTTL(waiting[1], "token")
+		op.wait(time.Second)
+	}
 	dead := waiting[1]
 	op.mergeWithout(dead)
 
