@@ -74,9 +74,6 @@ func run(ctx context.Context, cfg gossip.Config, addr, dir string) error {
 	if err != nil {
 		return err
 	}
-	if len(cfg.Join) > 0 && len(node.Members()) == 1 && len(host.Groups()) == 0 {
-		return errors.New("no node in -join answered; refusing to start alone with an empty map")
-	}
 	fromMembers, err := node.Listen(service)
 	if err != nil {
 		return err

@@ -301,8 +301,11 @@ func TestSeedDoesNotAnswer(t *testing.T) {
 	}
 	defer silent.Close()
 	p := launch(t, "a", t.TempDir(), &process{gossip: silent.Addr().String()})
-	if code := p.Wait(); code == 0 || !strings.Contains(p.Stderr.String(), "no node in -join answered") {
-		t.Errorf("the node ends with status %d, want an error about -join", code)
+	if reason := p.AwaitLine("this node is not ready"); !strings.Contains(reason, silent.Addr().String()) {
+		t.Errorf("the node waits with %s, want the seed %s in it", reason, silent.Addr())
+	}
+	if out := p.Stdout.String(); out != "" {
+		t.Errorf("the node prints %q, want it not to serve an empty map", out)
 	}
 }
 

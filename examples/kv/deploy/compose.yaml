@@ -20,9 +20,8 @@ x-daemon: &daemon
 
 x-environment: &environment
   GOMEMLIMIT: 460MiB
+  # The daemons may need each other to become healthy, so none may wait for another with depends_on.
   KV_JOIN: kv-a,kv-b,kv-c
-  # After this time, a daemon that has found no other reports ready without their keys.
-  KV_JOIN_TIMEOUT: 60s
   KV_KEY_FILE: /etc/kv/gossip.key
   KV_ACCESS: /etc/kv/access
 

@@ -108,8 +108,9 @@ spec:
                   fieldPath: status.podIP
             - name: KV_JOIN
               value: kv-peers
-            # After this time, a daemon that has found no other reports ready without their keys.
-            # It must outlast cached DNS answers, which often live for 30 seconds.
+            # After this time, a restarted daemon that has found no other is ready with the keys on
+            # its volume, which may be outdated. Cached DNS answers can list the others' previous
+            # addresses for 30 seconds.
             - name: KV_JOIN_TIMEOUT
               value: 60s
             - name: KV_LEAVE_TIMEOUT

@@ -11,40 +11,55 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 )
 
-// A composeService is the part of a service in compose.yaml that the test applies.
+// A composeService is the part of a service in compose.yaml that the tests use.
 type composeService struct {
 	Container   string `yaml:"container_name"`
 	MemoryLimit string `yaml:"mem_limit"`
+	DependsOn   any    `yaml:"depends_on"`
 	Environment map[string]string
 	Healthcheck struct{ Test []string }
+}
+
+func readCompose(t *testing.T) map[string]composeService {
+	t.Helper()
+	text, err := os.ReadFile("../compose.yaml")
+	must(t, err)
+	var file struct{ Services map[string]composeService }
+	must(t, yaml.Unmarshal(text, &file))
+	return file.Services
+}
+
+// installCompose gives a host the files and environment of a service's container.
+func installCompose(t *testing.T, h *host, service composeService) {
+	t.Helper()
+	installImage(t, h)
+	maps.Copy(h.env, service.Environment)
+	h.writeFile("/etc/kv/gossip.key", gossipKey)
+	h.writeFile("/etc/kv/access", accessRules)
+	h.port = "8080"
 }
 
 // The daemons of the Compose file form a protected cluster, and their health check passes only
 // while they run. The soak's job "guest" runs the same file under Docker.
 func TestCompose(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../compose.yaml")
-	must(t, err)
-	var file struct{ Services map[string]composeService }
-	must(t, yaml.Unmarshal(text, &file))
-
-	hosts := newHosts(t, slices.Sorted(maps.Keys(file.Services))...)
-	publish(hosts, func(h *host) string { return file.Services[h.name].Container })
+	services := readCompose(t)
+	hosts := newHosts(t, slices.Sorted(maps.Keys(services))...)
+	publish(hosts, func(h *host) string { return services[h.name].Container })
 	for _, h := range hosts {
-		service := file.Services[h.name]
+		service := services[h.name]
 		checkMemoryLimit(t, service.Environment["GOMEMLIMIT"], service.MemoryLimit, "m")
-		installImage(t, h)
-		maps.Copy(h.env, service.Environment)
-		h.writeFile("/etc/kv/gossip.key", gossipKey)
-		h.writeFile("/etc/kv/access", accessRules)
-		h.port = "8080"
+		if service.DependsOn != nil {
+			t.Errorf("%s depends on %v, which may need it to become healthy", h.name, service.DependsOn)
+		}
+		installCompose(t, h, service)
 	}
 	d := checkCluster(t, hosts, "/data", "/readyz")[0]
 	checkProtected(t, d)
 
 	h := hosts[0]
 	h.env["KV_TOKEN"] = readToken
-	check := file.Services[h.name].Healthcheck.Test[1:] // after CMD
+	check := services[h.name].Healthcheck.Test[1:] // after CMD
 	must(t, proctest.Run(h.command(check...)))
 	d.Kill()
 	if err := proctest.Run(h.command(check...)); err == nil {

@@ -21,6 +21,9 @@ import (
 // gossipKey is the content of a key file.
 var gossipKey = strings.Repeat("5a", 32) + "\n"
 
+// localhost is the first line of /etc/hosts.
+const localhost = "127.0.0.1 localhost\n"
+
 // A host stands in for a container or a machine. It has its own network namespace, host name, and
 // root directory, so a daemon can run on it with the ports and paths in the deployment files.
 type host struct {
@@ -29,6 +32,7 @@ type host struct {
 	name string
 	ip   string
 	root string
+	dns  *proctest.Process // its name server, or nil
 
 	args []string          // the daemon's command line
 	env  map[string]string // and its whole environment
@@ -38,7 +42,7 @@ type host struct {
 // networks counts the calls of newHosts, so that each has its own addresses.
 var networks atomic.Int32
 
-// newHosts returns hosts that can reach each other and the test. Their root directories are empty.
+// newHosts returns hosts that can reach each other and the test. Their only file is /etc/hosts.
 func newHosts(t *testing.T, names ...string) []*host {
 	t.Helper()
 	network := networks.Add(1)
@@ -53,6 +57,7 @@ func newHosts(t *testing.T, names ...string) []*host {
 		h := &host{Host: proctest.NewHost(t, link, ip+"/24", subnet+"254"), t: t, name: name, ip: ip, root: t.TempDir(), env: map[string]string{}}
 		proctest.IP(t, "link set "+link+" master "+bridge)
 		must(t, proctest.Run(h.Enter("hostname", name)))
+		h.writeFile("/etc/hosts", localhost)
 		hosts = append(hosts, h)
 	}
 	return hosts
@@ -73,17 +78,6 @@ func (h *host) writeFile(name, text string) {
 	name = filepath.Join(h.root, name)
 	must(h.t, os.MkdirAll(filepath.Dir(name), 0o755))
 	kvtest.WriteFile(h.t, name, text)
-}
-
-// publish lets the hosts resolve each other, by the names that nameOf returns.
-func publish(hosts []*host, nameOf func(*host) string) {
-	text := "127.0.0.1 localhost\n"
-	for _, h := range hosts {
-		text += h.ip + " " + nameOf(h) + "\n"
-	}
-	for _, h := range hosts {
-		h.writeFile("/etc/hosts", text)
-	}
 }
 
 // filesOutside returns the paths of the host's files that are not in dir.

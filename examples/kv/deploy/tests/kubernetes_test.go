@@ -28,6 +28,7 @@ type object struct {
 		// Of a StatefulSet or a Deployment.
 		ServiceName          string
 		Replicas             int
+		PodManagementPolicy  string
 		Strategy             struct{ RollingUpdate map[string]any }
 		VolumeClaimTemplates []struct{ Metadata metadata }
 		Template             struct {
@@ -190,6 +191,9 @@ func TestKubernetes(t *testing.T) {
 	peers, clients := objects["Service/"+set.ServiceName].Spec, objects["Service/kv"].Spec
 	if peers.ClusterIP != "None" || !peers.PublishNotReadyAddresses {
 		t.Fatalf("the service %q must be headless, and publish pods that are not ready", set.ServiceName)
+	}
+	if set.PodManagementPolicy != "Parallel" {
+		t.Errorf("podManagementPolicy is %q, want Parallel, because the pods wait for each other", set.PodManagementPolicy)
 	}
 	if clients.PublishNotReadyAddresses {
 		t.Error("the service for clients publishes pods that are not ready")

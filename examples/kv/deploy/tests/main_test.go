@@ -1,9 +1,9 @@
 // Package tests checks the files in examples/kv/deploy against real kv processes.
 //
 // It is a separate module, so that its parsers and its OpenAPI validator are not dependencies of
-// the library. It needs Linux, iproute2, systemd-analyze, and either root or unprivileged user
-// namespaces. The tests run in their own network namespace, so they can use fixed addresses.
-// The test with the tag soak also needs etcd, kube-apiserver, and kubectl.
+// the library. It needs Linux, iproute2, dnsmasq, systemd-analyze, and either root or unprivileged
+// user namespaces. The tests run in their own network namespace, so they can use fixed addresses.
+// TestAPIServer, which has the tag soak, also needs etcd, kube-apiserver, and kubectl.
 package tests
 
 import (

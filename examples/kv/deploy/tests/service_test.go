@@ -39,16 +39,22 @@ func serviceManifests(t *testing.T) map[string]object {
 	return parseManifests(t, strings.NewReader(text))
 }
 
-// newServiceHosts returns hosts with the files and environment of the service's pods.
-func newServiceHosts(t *testing.T, names ...string) []*host {
+// installApp gives a host the files and environment of the service's pods.
+func installApp(t *testing.T, h *host) {
 	t.Helper()
 	p := serviceManifests(t)["Deployment/app"].Spec.Template.Spec
 	c := p.Containers[0]
+	must(t, os.Link(filepath.Join(imageDir, "app"), filepath.Join(h.root, "app")))
+	installPod(t, h, p)
+	h.port = c.port(t, c.ReadinessProbe.HTTPGet.Port, "TCP")
+}
+
+// newServiceHosts returns hosts for the service's pods.
+func newServiceHosts(t *testing.T, names ...string) []*host {
+	t.Helper()
 	hosts := newHosts(t, names...)
 	for _, h := range hosts {
-		must(t, os.Link(filepath.Join(imageDir, "app"), filepath.Join(h.root, "app")))
-		installPod(t, h, p)
-		h.port = c.port(t, c.ReadinessProbe.HTTPGet.Port, "TCP")
+		installApp(t, h)
 	}
 	return hosts
 }
@@ -58,10 +64,11 @@ func startService(t *testing.T, h *host) *daemon {
 	return launch(t, h.command("/app"), h.ip+":"+h.port)
 }
 
+// servicePeers returns the name of the headless service, which all pods share.
+func servicePeers(*host) string { return "app-peers" }
+
 // publishService lets the hosts find each other through the headless service.
-func publishService(hosts []*host) {
-	publish(hosts, func(*host) string { return "app-peers" })
-}
+func publishService(hosts []*host) { publish(hosts, servicePeers) }
 
 // A service mesh would otherwise have to guess the protocol of the gossip connections.
 func TestManifestsDeclareGossipProtocol(t *testing.T) {

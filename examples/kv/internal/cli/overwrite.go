@@ -20,8 +20,8 @@ import (
 const maxEmptyBackup = 4 << 20
 
 // checkNoLoss fails if the file next, which is about to replace the file name, lacks keys only
-// because the daemon has not found its cluster. Such a daemon serves alone, so its backups and
-// exports pass all other checks.
+// because the daemon has not found its cluster. The first seed founds an empty one if it has lost
+// its data while the others are stopped, and its backups and exports then pass all other checks.
 func (c *caller) checkNoLoss(ctx context.Context, name, next string) error {
 	if !mayHaveKeys(ctx, name) || mayHaveKeys(ctx, next) {
 		return ctx.Err() // an interrupted load proves nothing

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,16 +12,18 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/server"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// serveNode serves the API of a new node with the given seeds, and returns the node and its URL.
-func serveNode(t *testing.T, name string, join ...string) (*gossip.Node, string) {
+// serveNode serves the API of a new node, and returns the node and its URL.
+func serveNode(t *testing.T, cfg gossip.Config) (*gossip.Node, string) {
 	t.Helper()
-	node, keys := kvtest.StartNode(t, gossip.Config{Name: name, Join: join, JoinTimeout: 50 * time.Millisecond})
+	cfg.JoinTimeout = 50 * time.Millisecond
+	node, keys := kvtest.StartNode(t, cfg)
 	s := server.New(server.Config{Node: node, Keys: keys, Metrics: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler), Heartbeat: time.Hour})
 	l := kvtest.Listen(t)
 	go s.Serve(l)
@@ -32,6 +35,17 @@ func serveNode(t *testing.T, name string, join ...string) (*gossip.Node, string)
 func refusingAddr(t *testing.T) string {
 	t.Helper()
 	return kvtest.Dial(t, kvtest.Listen(t).Addr().String()).LocalAddr().String()
+}
+
+// unusedAddr returns an address that a node can bind.
+func unusedAddr(t *testing.T) string {
+	t.Helper()
+	l, err := net.Listen("tcp", proctest.LoopbackHost()+":0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	return l.Addr().String()
 }
 
 func mustRun(t *testing.T, url, command string, args ...string) {
@@ -47,7 +61,8 @@ func TestFileWithKeysIsKept(t *testing.T) {
 	full := serve(t)
 	mustRun(t, full, "put", "saved", "v")
 	stranded := func(t *testing.T) string {
-		_, url := serveNode(t, "a", refusingAddr(t))
+		self := unusedAddr(t) // only the first seed founds a cluster alone
+		_, url := serveNode(t, gossip.Config{Name: "a", Bind: self, Join: []string{self, refusingAddr(t)}})
 		return url
 	}
 
@@ -69,8 +84,8 @@ func TestFileWithKeysIsKept(t *testing.T) {
 			return url
 		}},
 		"seed has left an emptied cluster": {daemon: func(t *testing.T) string {
-			seed, _ := serveNode(t, "seed")
-			node, url := serveNode(t, "a", seed.Status().Addr)
+			seed, _ := serveNode(t, gossip.Config{Name: "seed"})
+			node, url := serveNode(t, gossip.Config{Name: "a", Join: []string{seed.Status().Addr}})
 			mustRun(t, url, "put", "k", "v")
 			mustRun(t, url, "delete", "k")
 			if err := seed.Leave(t.Context()); err != nil {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/wording"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
@@ -106,7 +107,7 @@ func statusRows(s debug.Status) [][]string {
 	addEach("not joined", s.FailedSeeds)
 	for _, p := range s.Problems {
 		if p.Kind != string(transport.ProblemAlone) { // which repeats a failed seed
-			addIfSet("problem", p.Text)
+			addIfSet("problem", wording.Message(p.Text))
 		}
 	}
 	addEach("reload error", s.FailedReloads)

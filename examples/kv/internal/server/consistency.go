@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,9 +16,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// syncTimeout is how long a request waits for the daemon to catch up. It is longer than the default
-// -join-timeout, so the first daemon of a cluster answers requests that arrive right after it
-// starts. It is shorter than the default -timeout of commands, so they see the cause of a failure.
+// syncTimeout is how long a request waits for the daemon to catch up. It is longer than it takes to
+// found a cluster, so the first daemon answers requests that arrive right after it starts. It is
+// shorter than the default -timeout of commands, so they see the cause of a failure.
 const syncTimeout = 8 * time.Second
 
 // ready reports whether this daemon has caught up with the cluster. It does not wait, because load
@@ -36,7 +37,7 @@ func (h *handler) ready(w http.ResponseWriter, r *http.Request) {
 			fmt.Fprintf(w, "\nstore: %s", s.Store.Failure)
 		}
 		for _, p := range s.Problems {
-			fmt.Fprintf(w, "\n%s: %s", p.Kind, p.Text)
+			fmt.Fprintf(w, "\n%s: %s", p.Kind, wording.Message(p.Text))
 		}
 		fmt.Fprintln(w)
 	}
@@ -67,16 +68,20 @@ func (h *handler) awaitSynced(w http.ResponseWriter, r *http.Request, wait time.
 
 // whyNotSynced explains why a daemon has not caught up.
 func whyNotSynced(s gossip.Status) string {
-	causes := []string{"this daemon is still catching up with the cluster"}
-	if len(s.FailedSeeds) > 0 {
-		causes[0] = fmt.Sprintf("this daemon is not caught up: it has not found the others at its -join addresses: %v", s.FailedSeeds)
-	}
+	var problems []string
 	for _, p := range s.Problems {
 		if p.Kind != transport.ProblemAlone { // which repeats a failed seed
-			causes = append(causes, p.Text)
+			problems = append(problems, p.Text)
 		}
 	}
-	return strings.Join(causes, "; ")
+
+	explained := strings.Join(problems, "; ")
+	isUnexplained := func(f transport.SeedFailure) bool { return !strings.Contains(explained, f.String()) }
+	summary := "this daemon is still catching up with the cluster"
+	if slices.ContainsFunc(s.FailedSeeds, isUnexplained) {
+		summary = fmt.Sprintf("this daemon is not caught up: it has not found the others at its -join addresses: %v", s.FailedSeeds)
+	}
+	return wording.Message(strings.Join(slices.Insert(problems, 0, summary), "; "))
 }
 
 const (

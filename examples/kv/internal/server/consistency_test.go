@@ -3,6 +3,7 @@ package server
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -148,12 +149,20 @@ func TestWaitsToCatchUp(t *testing.T) {
 	}
 }
 
-// A daemon that serves alone is ready, and says why it is alone wherever an operator may look.
+// A daemon that serves its stored keys alone is ready, and says why wherever an operator may look.
 func TestProblemsAreShown(t *testing.T) {
 	t.Parallel()
 	const seed = "bad name" // a seed from Discover is rejected without a lookup
 	discover := func(context.Context) ([]string, error) { return []string{seed}, nil }
-	base, _ := serveConfig(t, newConfig(t, gossip.Config{Discover: discover, JoinTimeout: time.Millisecond}))
+	cfg := gossip.Config{Name: "stored", Dir: t.TempDir()}
+	earlier, keys := kvtest.StartNode(t, cfg)
+	if err := cmp.Or(earlier.Synced(t.Context()), keys.Set(t.Context(), "k", nil), earlier.Close()); err != nil {
+		t.Fatal(err)
+	}
+
+	cfg.Discover = discover
+	cfg.JoinTimeout = time.Millisecond
+	base, _ := serveConfig(t, newConfig(t, cfg))
 	for path, want := range map[string]string{
 		"/readyz?verbose": "ok\nalone: ", "/v1/status": `"problems"`, "/nodes": `"alone"`,
 	} {
@@ -171,9 +180,20 @@ func TestProblemsAreShown(t *testing.T) {
 
 // A daemon that cannot catch up because of a problem names that problem.
 func TestWhyNotSynced(t *testing.T) {
-	const text = "cannot connect to b at x:1"
-	if got := whyNotSynced(gossip.Status{Problems: []transport.Problem{{Kind: transport.ProblemLink, Text: text}}}); !strings.Contains(got, text) {
-		t.Errorf("whyNotSynced = %q, want it to contain %q", got, text)
+	refused := []transport.SeedFailure{{Seed: "x:1", Addr: "x:1", Cause: "connection refused"}}
+	for _, tt := range []struct {
+		seeds         []transport.SeedFailure
+		problem, want string
+	}{
+		{nil, "cannot connect to b at x:1", "cannot connect to b at x:1"},
+		{nil, "set Config.ExcludeAfter", "set -exclude-after"},
+		{refused, "cannot connect to b", refused[0].String()},
+		{refused, "seed " + refused[0].String(), refused[0].String()},
+	} {
+		s := gossip.Status{FailedSeeds: tt.seeds, Problems: []transport.Problem{{Kind: transport.ProblemLink, Text: tt.problem}}}
+		if got := whyNotSynced(s); strings.Count(got, tt.want) != 1 {
+			t.Errorf("whyNotSynced with %v and %q = %q, want %q once", tt.seeds, tt.problem, got, tt.want)
+		}
 	}
 }
 
