@@ -181,25 +181,26 @@ func (c *seededCluster) checkRestarts(check func(n *seededNode, key, restart str
 	}
 }
 
-// With a raised JoinTimeout, seeds that restart together are synced only with the data of the running members.
+// Seeds that restart together are synced only with the data of the running members.
 func TestRestartedSeedsAwaitSurvivors(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, nw network) { checkSeedsAwaitSurvivors(t, nw, seedLayout{seeds: 3, others: 2}) })
 }
 
 func checkSeedsAwaitSurvivors(t *testing.T, nw network, layout seedLayout) {
-	startSeeded(nw, layout, time.Hour).checkRestarts(func(n *seededNode, key, restart string) {
+	startSeeded(nw, layout, 0).checkRestarts(func(n *seededNode, key, restart string) {
 		if _, ok := n.data.Get(key); !ok || n.live.Len() != layout.others {
 			t.Errorf("%s: a synced seed has the key: %v, and %d services; want true and %d", restart, ok, n.live.Len(), layout.others)
 		}
 	})
 }
 
-// Only a raised JoinTimeout delays the start of a whole cluster, and only by five seconds.
+// The start of a whole cluster takes five seconds longer than joining one, or JoinTimeout if that is
+// shorter.
 func TestColdStartDelay(t *testing.T) {
 	t.Parallel()
 	const usual = 3 * time.Second // any start may need a few gossip rounds
-	for joinTimeout, limit := range map[time.Duration]time.Duration{0: usual, 5 * time.Second: usual, time.Hour: usual + 5*time.Second} {
+	for joinTimeout, limit := range map[time.Duration]time.Duration{time.Second: usual + time.Second, 0: usual + 5*time.Second, time.Hour: usual + 5*time.Second} {
 		virtual(t, func(t *testing.T, nw network) {
 			began := time.Now()
 			for _, n := range startSeeded(nw, seedLayout{seeds: 1, others: 3}, joinTimeout).nodes {
