@@ -49,6 +49,7 @@ func bootTogether(t *testing.T, releases []release, onDisk bool) {
 	for i, r := range releases {
 		d := newDaemon(t, fmt.Sprint("n", i))
 		d.gossip = seeds[i]
+		d.http = unusedAddr(t)
 		if onDisk {
 			d.flags = []string{"-data", t.TempDir()}
 		}
