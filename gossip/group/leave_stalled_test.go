@@ -147,7 +147,7 @@ func TestCloseInterruptsHandoffOfGroup(t *testing.T) {
 				stopped := make(chan error)
 				go func() { stopped <- stop(a, t.Context()) }()
 				time.Sleep(time.Second)
-				fixture.Must(t, a.node.Close())
+				wantError(t, "Close", a.node.Close(), gossip.ErrNotHandedOver)
 				err := <-stopped
 				wantError(t, name, err, gossip.ErrNotHandedOver)
 				if !strings.Contains(err.Error(), `"g"`) {

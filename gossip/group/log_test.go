@@ -99,7 +99,7 @@ func TestBlockedLogHandlerOfParent(t *testing.T) {
 		// The handler is blocked on the group's warning, and Close logs an error too.
 		r.fill("more", 1)
 		began := time.Now()
-		fixture.Must(t, a.Close())
+		wantError(t, "Close", a.Close(), gossip.ErrNotHandedOver)
 		if took := time.Since(began); took >= time.Second {
 			t.Errorf("Close took %v, want no wait for the handler", took)
 		}
@@ -108,7 +108,7 @@ func TestBlockedLogHandlerOfParent(t *testing.T) {
 		calls <- func() { closed <- a.node.Close() }
 		select {
 		case err := <-closed:
-			fixture.Must(t, err)
+			wantError(t, "the parent's Close", err, gossip.ErrNotHandedOver) // it repeats the host's result
 		case <-time.After(time.Minute):
 			t.Error("the handler has not closed the node")
 		}

@@ -61,7 +61,7 @@ func newCluster(t *testing.T, s setup, seed uint64) *cluster {
 	})
 	t.Cleanup(func() {
 		for _, n := range c.nodes {
-			fixture.Crash(n.process.Node)
+			fixture.Crash(n.process)
 		}
 	})
 	return c
@@ -126,7 +126,7 @@ func (c *cluster) logger(name string) *slog.Logger {
 // remove ends a process without notice, unless it has already left.
 func (c *cluster) remove(n *node) {
 	c.net.Crash(n.name)
-	fixture.Crash(n.process.Node)
+	fixture.Crash(n.process)
 	c.nodes = slices.DeleteFunc(c.nodes, func(other *node) bool { return other == n })
 }
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -35,15 +35,16 @@ func startCloseRun(t *testing.T, opts ...fixture.Option) *closeRun {
 	return r
 }
 
-func (r *closeRun) write()   { r.a.Set(r.t, "k", "v") }
-func (r *closeRun) delete()  { r.a.Delete(r.t, "old") }
-func (r *closeRun) cut()     { r.net.Partition([]string{"a"}) }
-func (r *closeRun) deafen()  { r.net.SetFaults(memnet.Faults{Loss: 1, Streams: true}) }
-func (r *closeRun) wait()    { time.Sleep(time.Minute) }
-func (r *closeRun) closeB()  { fixture.Must(r.t, r.b.Close()) }
-func (r *closeRun) leaveB()  { fixture.Must(r.t, r.b.Leave(r.t.Context())) }
-func (r *closeRun) writeB()  { r.b.Set(r.t, "theirs", "v") }
-func (r *closeRun) retireB() { fixture.Must(r.t, r.a.Retire(r.t.Context(), "b")) }
+func (r *closeRun) write()    { r.a.Set(r.t, "k", "v") }
+func (r *closeRun) delete()   { r.a.Delete(r.t, "old") }
+func (r *closeRun) cut()      { r.net.Partition([]string{"a"}) }
+func (r *closeRun) deafen()   { r.net.SetFaults(memnet.Faults{Loss: 1, Streams: true}) }
+func (r *closeRun) wait()     { time.Sleep(time.Minute) }
+func (r *closeRun) waitLong() { time.Sleep(time.Hour) }
+func (r *closeRun) closeB()   { fixture.Must(r.t, r.b.Close()) }
+func (r *closeRun) leaveB()   { fixture.Must(r.t, r.b.Leave(r.t.Context())) }
+func (r *closeRun) writeB()   { r.b.Set(r.t, "theirs", "v") }
+func (r *closeRun) retireB()  { fixture.Must(r.t, r.a.Retire(r.t.Context(), "b")) }
 
 func (r *closeRun) announce() {
 	var p model.Presence[string]
@@ -80,6 +81,7 @@ func TestCloseWithWrites(t *testing.T) {
 		"sent but not received":    {steps{R.deafen, R.write}, lost, time.Second},
 		"delete":                   {steps{R.deafen, R.delete}, lost, time.Second},
 		"new partition":            {steps{R.cut, R.write}, lost, time.Second},
+		"failed peer was removed":  {steps{R.cut, R.waitLong, R.write}, lost, 0},
 		"peer is listed as failed": {steps{R.cut, R.wait, R.write}, lost, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -158,8 +160,7 @@ func TestCloseWithOnlyStream(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				server, device := startCloseRun(t).a, fixture.StartAlone(t, "device")
-				_, cut := connect(t.Context(), device, tt.ends[0], server, tt.ends[1], 100_000)
-				defer time.Sleep(time.Minute) // for the slow reader
+				_, cut := connect(t.Context(), device, tt.ends[0], server, tt.ends[1], 0)
 				defer cut()
 				time.Sleep(time.Minute)
 				var want error
@@ -170,7 +171,7 @@ func TestCloseWithOnlyStream(t *testing.T) {
 				}
 				device.Set(t, "k", "v")
 
-				wantClose(t, device, want, 900*time.Millisecond)
+				wantClose(t, device, want, 100*time.Millisecond)
 				if arrived := server.Has("k", "v")(); arrived == tt.isCut {
 					t.Errorf("the server has the write: %t, want %t", arrived, !tt.isCut)
 				}

@@ -36,7 +36,7 @@ func startConflict(t *testing.T) conflict {
 	}
 	synctest.Wait()
 	id := first.Status().Self
-	fixture.Must(t, first.Close())
+	fixture.Must(t, first.Crash())
 	net.Partition([]string{"a"})
 	a := fixture.Start(t, net, "a")
 	if got := a.Status().Self; got != id {

@@ -145,8 +145,8 @@ func TestNoSeedHoldBesideStoredMember(t *testing.T) {
 		network := memnet.New(memnet.Config{})
 		a := startPod(t, network, "a", "key", dir)
 		b := startPod(t, network, "b", "key")
-		fixture.Must(t, a.Close())
-		fixture.Must(t, b.Close())
+		fixture.Must(t, a.Crash())
+		fixture.Must(t, b.Crash())
 
 		a = fixture.StartAlone(t, "a", dir, newSeedList("b:7946").use)
 		fixture.Must(t, a.Synced(t.Context()))
