@@ -136,7 +136,7 @@ func playBlockedMerge(op *operator) {
 	waiting := op.startCutOff(2)
 	op.client.burst(waiting[0])
 
-	// Both go on writing, so that neither side can repair the other in one step.
+	// Without further writes on this side, some merges end without a stall.
 	for range 60 {
 		op.client.set(waiting[0], op.client.newKey("k"))
 		op.client.setTTL(waiting[1], "token")
