@@ -9,5 +9,6 @@ import (
 func TestMain(m *testing.M) {
 	fixture.SkipSyncs()
 	fixture.RelaxGC()
+	fixture.SilenceDefaultLog()
 	m.Run()
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/netip"
 	"slices"
@@ -65,6 +66,7 @@ func (s foundingSite) start(addr string, cfg gossip.Config) *founder {
 		cfg.Key = bytes.Repeat([]byte{1}, 16)
 	}
 	sc := s.attach(swim.Config{Name: addr, Bind: addr, Join: cfg.Join, Key: cfg.Key})
+	sc.Logger = slog.New(slog.DiscardHandler)
 	testhook.HooksOf(&sc).ResolveHost = s.resolve
 	tr, err := swim.Start(s.t.Context(), sc)
 	if err != nil {

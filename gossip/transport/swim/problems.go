@@ -2,6 +2,7 @@ package swim
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"slices"
 	"strings"
@@ -51,6 +52,14 @@ type problemGroup struct {
 	logged   []transport.Problem  // the problems in the latest warning
 	loggedAt time.Time
 	reminder stats.Reminder
+	isQuiet  bool // see setQuiet
+}
+
+func (g problemGroup) level() slog.Level {
+	if g.isQuiet {
+		return slog.LevelInfo
+	}
+	return slog.LevelWarn
 }
 
 func newProblemList(log *slog.Logger) *problemList {
@@ -82,15 +91,28 @@ func (l *problemList) set(kind transport.ProblemKind, grace time.Duration, fault
 	switch {
 	case len(faults) == 0 && g.logged != nil:
 		l.log.Info("swim: a problem has ended", "problem", string(kind))
-		g = problemGroup{}
+		g = problemGroup{isQuiet: g.isQuiet}
 	case count > 0:
 		reminderDue := g.reminder.IsDue(now) // also schedules the next reminder
 		newProblemDue := anyNew && now.Sub(g.loggedAt) >= newProblemDelay
 		if reminderDue || newProblemDue {
-			l.log.Warn(warnings[kind], "problem", string(kind), "causes", describe(g.listed), "count", count)
+			l.log.Log(context.Background(), g.level(), warnings[kind], "problem", string(kind), "causes", describe(g.listed), "count", count)
 			g.logged, g.loggedAt = g.listed, now
 		}
 	}
+	l.kinds[kind] = g
+}
+
+// setQuiet sets whether the problems of one kind are logged as information instead of warnings.
+// When that ends, the next warning is due at once.
+func (l *problemList) setQuiet(kind transport.ProblemKind, isQuiet bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	g := l.kinds[kind]
+	if g.isQuiet && !isQuiet {
+		g.reminder = stats.Reminder{}
+	}
+	g.isQuiet = isQuiet
 	l.kinds[kind] = g
 }
 

@@ -55,8 +55,8 @@ func New(l *slog.Logger) *Queue {
 	return q
 }
 
-// Logger returns a logger that writes to the queue. It accepts all levels, because even the
-// handler's Enabled method may be called only from the queue's goroutine.
+// Logger returns a logger that writes to the queue. It accepts all levels unless it leads to
+// [Default], because even the handler's Enabled method may be called only from the queue's goroutine.
 func (q *Queue) Logger() *slog.Logger {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -90,7 +90,7 @@ func (q *Queue) Every(interval time.Duration, kind string, level slog.Level, msg
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.next == nil || q.closed {
+	if !mayAccept(q.next, level) || q.closed {
 		return
 	}
 	k := q.limiters[kind]
@@ -112,7 +112,7 @@ func (q *Queue) Every(interval time.Duration, kind string, level slog.Level, msg
 
 // log creates a record and queues it. The caller holds q.mu.
 func (q *Queue) log(now time.Time, level slog.Level, msg string, args []any) {
-	if q.next == nil {
+	if !mayAccept(q.next, level) {
 		return
 	}
 	r := slog.NewRecord(now, level, msg, 0)
@@ -208,7 +208,7 @@ type handler struct {
 	next  slog.Handler
 }
 
-func (h handler) Enabled(context.Context, slog.Level) bool { return true }
+func (h handler) Enabled(_ context.Context, level slog.Level) bool { return mayAccept(h.next, level) }
 
 func (h handler) Handle(_ context.Context, r slog.Record) error {
 	h.queue.mu.Lock()
