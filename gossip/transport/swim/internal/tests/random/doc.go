@@ -13,12 +13,12 @@
 // TestOrdinaryUse runs a service on the same network. Its nodes set only Name, Bind, Join, Key, and
 // sometimes Dir. Rollouts, crashes, scaling, and restarts of the whole cluster overlap with
 // partitions and failing DNS, while a client writes, deletes, confirms, and awaits. A rollout goes
-// on whenever a node is synced, even if it has wrong seeds or a wrong key, or a firewall refuses it.
-// The rules are in ordinary_oracle_test.go.
+// on whenever a node is synced, even if it has wrong seeds or a wrong key, or a firewall refuses
+// it. The rules are in ordinary_oracle_test.go.
 //
 // No outage lasts as long as Config.RemoveAfter, and none looks exactly like a first boot to a new
-// node; ordinary_seeds_test.go lists those cases. The client uses only a Map. By default, the random
-// histories begin with at most five servers:
+// node; ordinary_seeds_test.go lists those cases. The client uses only a Map. By default, the
+// random histories begin with at most five servers:
 //
 //	go test -tags long ./gossip/transport/swim/internal/tests/random -run TestOrdinaryUse -servers 30 -first 100 -seeds 20
 package random

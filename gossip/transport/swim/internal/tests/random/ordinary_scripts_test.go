@@ -50,7 +50,8 @@ func playRolloutWithoutDNS(op *operator) {
 	playRollout(goodRelease)(op)
 }
 
-// The new servers outnumber the old ones, so only the rejected key keeps them from founding a cluster.
+// The new servers outnumber the old ones, so only the rejected key keeps them from founding a
+// cluster.
 func playRolloutWithWrongKey(op *operator) {
 	op.setRelease(wrongKey)
 	for range op.size + 1 {
@@ -126,7 +127,8 @@ func playMerge(op *operator) {
 	op.wait(time.Minute)
 
 	op.setDNSFails(false)
-	op.wait(45 * time.Second)
+	op.awaitSync(s)
+	op.wait(2 * callTimeout)
 	op.recover()
 }
 
