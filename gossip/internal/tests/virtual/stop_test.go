@@ -108,6 +108,7 @@ func checkStop(t *testing.T, call, state, interruption string) {
 			t.Errorf("got %v, want nil", err)
 		}
 	case state == "slow peer" && undisturbed: // either call may finish first
+	case state == "slow peer" && call == "HandOff" && interruption == "Close": // it may finish while Close waits
 	case !reported:
 		t.Errorf("got %v, want ErrNotHandedOver", err)
 	}
