@@ -166,8 +166,8 @@ func (e *Engine) OverdueSources(now time.Time) (names []string, overdue bool) {
 }
 
 // OverduePeers returns the sorted names of the live peers for which [Engine.Synced] has waited for
-// [Engine.SourceTimeout] without progress, while it knew of no node that is gone. They don't answer, or are
-// refilling. Their line may also just be congested, so a
+// [Engine.SourceTimeout] without progress, while it knew of no node that is gone. They don't
+// answer, or are refilling. Their line may also just be congested, so a
 // Config.RemoveAfter below the default does not shorten this wait.
 func (e *Engine) OverduePeers(now time.Time) []string {
 	is := &e.initialSync

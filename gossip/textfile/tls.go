@@ -64,8 +64,8 @@ func (f File) CertPool() (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// KeyPair returns the certificate chain in cert together with the first private key in key. Both may
-// be the same file. The chain begins with the certificate for that key.
+// KeyPair returns the certificate chain in cert together with the first private key in key. Both
+// may be the same file. The chain begins with the certificate for that key.
 func KeyPair(cert, key File) (tls.Certificate, error) {
 	chain, err := cert.Certificates()
 	if err != nil {

@@ -58,8 +58,8 @@ func (Defaults) MissingSeeds() []string { return nil }
 // FailedSeeds returns nil.
 func (Defaults) FailedSeeds() []SeedFailure { return nil }
 
-// CheckFounding returns [errors.ErrUnsupported], so a new node founds no cluster while a seed is
-// missing.
+// CheckFounding returns [errors.ErrUnsupported], so a new node does not found a cluster while a
+// seed is missing.
 func (Defaults) CheckFounding() error { return errors.ErrUnsupported }
 
 // AwaitsHolder returns false.
@@ -68,7 +68,8 @@ func (Defaults) AwaitsHolder() bool { return false }
 // Join returns an error that wraps [errors.ErrUnsupported].
 func (Defaults) Join(context.Context, ...string) (int, error) { return 0, unsupported("joining") }
 
-// SetZone returns an error that wraps [errors.ErrUnsupported], so a node with a zone fails to start.
+// SetZone returns an error that wraps [errors.ErrUnsupported], so a node with a zone fails to
+// start.
 func (Defaults) SetZone(string) error { return unsupported("zones") }
 
 // MarkReady does nothing.

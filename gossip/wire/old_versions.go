@@ -7,9 +7,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// This file has what the decoder knows about the versions before Version. Release 0.13 reads
+// This file describes the versions before Version for the decoder. Release 0.13 reads
 // Version, but sends an older one if a message needs nothing newer, or if it has not yet heard from
-// the receiver. This file can go once a rolling upgrade from 0.13 is no longer supported.
+// the receiver. Delete this file once a rolling upgrade from 0.13 is no longer supported.
 
 // oldestVersion is the first wire version that any release has sent.
 const oldestVersion = 5
@@ -40,7 +40,7 @@ func omissionsOf(version uint64) (o omissions, isSupported bool) {
 // checkSender returns an error if a message of an old version shows that its sender cannot read
 // Version. It needs only the kind, the sender, and the exchange ID.
 //
-// Such a node cannot complete an exchange, because both its SYN and its ACK give it away. The top
+// Such a node cannot complete an exchange, because both its SYN and its ACK are refused. The top
 // byte of a SYN's exchange ID announces the newest version that the sender reads, and an ACK has
 // the newest version that both nodes read.
 func checkSender(version uint64, m *message.Message) error {

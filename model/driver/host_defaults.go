@@ -9,9 +9,9 @@ import (
 // HostDefaults has the methods of a [Host] that knows of no cluster and no earlier incarnations. A
 // small host embeds it, and defines RLock, RUnlock, Write, Watch, Self, and Next itself.
 //
-// A wrapper embeds the host that it wraps instead. If it embeds both, so that the defaults would
-// hide methods of that host, they hide those six as well. Unless the wrapper overrides all six, the
-// compiler then reports that it does not implement Host.
+// A wrapper embeds the host that it wraps instead. If it embeds both, and the defaults would hide
+// methods of that host, HostDefaults also hides the six methods above. The compiler then reports
+// that the wrapper does not implement Host, unless it overrides all six.
 type HostDefaults struct{ requiredMethods }
 
 // requiredMethods has a field for each method without a default. At any depth of embedding, a field

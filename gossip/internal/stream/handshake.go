@@ -212,7 +212,8 @@ func (l *Links) Check(raw net.Conn) error {
 	return err
 }
 
-// requestHello exchanges prefaces, sets up TLS if the mode needs it, and returns the acceptor's hello.
+// requestHello exchanges prefaces, sets up TLS if the mode needs it, and returns the acceptor's
+// hello.
 func (hs *handshake) requestHello() ([]byte, error) {
 	hs.sendPreface(hs.preferredMode())
 	if err := hs.conn.flush(); err != nil {

@@ -132,8 +132,8 @@ func TestFounding(t *testing.T) {
 	}
 }
 
-// seedList returns a seed for each word, and the addresses of those that are "starting". A word with
-// "+" becomes a name with several addresses.
+// seedList returns a seed for each word, and the addresses of those that are "starting". A word
+// with "+" becomes a name with several addresses.
 func (s foundingSite) seedList(words, self string) (seeds, starting []string) {
 	seedFor := func(word string) string {
 		addr := s.NewAddr().String()

@@ -195,8 +195,8 @@ func checkSeedsAwaitSurvivors(t *testing.T, nw network, layout seedLayout) {
 	})
 }
 
-// The start of a whole cluster takes five seconds longer than joining one, or JoinTimeout if that is
-// shorter.
+// The start of a whole cluster takes five seconds longer than joining one, or JoinTimeout if that
+// is shorter.
 func TestColdStartDelay(t *testing.T) {
 	t.Parallel()
 	const usual = 3 * time.Second // any start may need a few gossip rounds

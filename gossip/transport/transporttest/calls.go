@@ -43,7 +43,8 @@ func testCalls(t *testing.T, newCluster func(t *testing.T) Cluster) {
 	}
 }
 
-// hasCalls reports whether a transport supports calls. It calls an unknown member, so no call opens.
+// hasCalls reports whether a transport supports calls. It calls an unknown member, so no call
+// opens.
 func hasCalls(t *testing.T, tr transport.Transport) bool {
 	_, err := tr.Call(t.Context(), "nobody")
 	return !errors.Is(err, errors.ErrUnsupported)

@@ -17,7 +17,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 )
 
-// bootInTurn starts each daemon once the previous one is ready, and calls before ahead of each.
+// bootInTurn starts each daemon once the previous one is ready, and first calls before.
 func bootInTurn(t *testing.T, hosts []*host, before func(started []*host)) {
 	t.Helper()
 	var last *daemon

@@ -20,7 +20,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// A daemon is a kv node with a fixed name and addresses, which can be restarted with either release.
+// A daemon is a kv node with a fixed name and addresses, which can be restarted with either
+// release.
 type daemon struct {
 	*proctest.Process // of the latest start
 

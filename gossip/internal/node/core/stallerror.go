@@ -11,8 +11,8 @@ func LimitError(limits []string) error {
 	return StallError("the cluster exceeds the limit on " + strings.Join(limits, " and "))
 }
 
-// A StallError explains why a node cannot get its cluster's data. It wraps ErrStalled, but omits its
-// text, which is about deleted keys.
+// A StallError explains why a node cannot get its cluster's data. It wraps ErrStalled, but omits
+// its text, which is about deleted keys.
 type StallError string
 
 func (e StallError) Error() string { return "gossip: this node's catch-up has stalled: " + string(e) }

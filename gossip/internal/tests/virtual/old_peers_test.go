@@ -98,7 +98,7 @@ func TestStartAmongOldPeers(t *testing.T) {
 	}
 }
 
-// A node that cannot sync beside an old member names that member, and logs its messages.
+// A node that cannot sync because of an old member names that member, and logs its messages.
 func TestOldMemberIsNamed(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		network := memnet.New(memnet.Config{})
@@ -118,7 +118,8 @@ func TestOldMemberIsNamed(t *testing.T) {
 	})
 }
 
-// syncWithBytes runs Sync against an end that sends the given stream. It also returns what the node sent.
+// syncWithBytes runs Sync against an end that sends the given stream. It also returns what the node
+// sent.
 func syncWithBytes(t *testing.T, n *fixture.Node, cfg gossip.SyncConfig, stream string) (sent string, err error) {
 	here, there := net.Pipe()
 	received := make(chan []byte)

@@ -168,7 +168,8 @@ func checkRecordedFiles(t *testing.T, dir string) {
 }
 
 // A node that was closed during a catch-up must not conclude from its vector that a key is dead.
-// The stores of release 0.2 lack the accounted vector, which says how far such conclusions are safe.
+// The stores of release 0.2 lack the accounted vector, which says how far such conclusions are
+// safe.
 func TestDirtyStoresOfReleases(t *testing.T) {
 	if *writeDirty != "" {
 		bubble.Test(t, func(t *testing.T) { recordDirty(t, *writeDirty) })
@@ -217,9 +218,9 @@ func checkOfflineReturn(t *testing.T, dir string) {
 	fixture.CheckInvariants(t, a.Node, b.Node, c.Node)
 }
 
-// checkOfflineDump gives b the truncation in a dump. A connection would let a repair remove the events
-// even if the truncation did not. In the data of releases 0.2 and 0.3, the truncation has no prefixes,
-// and the new event has the number of a truncated one.
+// checkOfflineDump gives b the truncation in a dump. A connection would let a repair remove the
+// events even if the truncation did not. In the data of releases 0.2 and 0.3, the truncation has no
+// prefixes, and the new event has the number of a truncated one.
 func checkOfflineDump(t *testing.T, dir string) {
 	b := startTyped(t, memnet.New(memnet.Config{}), "b", dir)
 	var watched []string

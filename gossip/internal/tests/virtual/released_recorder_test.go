@@ -1,7 +1,7 @@
 package virtual
 
-// This file records the clusters that released_cluster_test.go opens. It needs no other file of this
-// package, so that it can be copied into the source tree of a release.
+// This file records the clusters that released_cluster_test.go opens. It needs no other file of
+// this package, so that it can be copied into the source tree of a release.
 
 import (
 	"bytes"
@@ -123,7 +123,8 @@ func recordTypes(t *testing.T, name string) {
 	recordTrimmed(t, name, dir)
 }
 
-// writeTypes writes, changes, and removes values of each type. Some values expire at the given time.
+// writeTypes writes, changes, and removes values of each type. Some values expire at the given
+// time.
 func writeTypes(t *testing.T, net *memnet.Network, a, b *typedNode, expiry time.Time) {
 	ctx := t.Context()
 	since := time.Date(1999, 12, 31, 0, 0, 0, 0, time.UTC)
@@ -213,8 +214,8 @@ func recordDirty(t *testing.T, name string) {
 	recordTrimmed(t, name, dir)
 }
 
-// recordOffline records the directories of a, b, and c. While a was cut off, it continued a text and
-// a list, and replaced all events of its log. The file dump is a dump of a from that time.
+// recordOffline records the directories of a, b, and c. While a was cut off, it continued a text
+// and a list, and replaced all events of its log. The file dump is a dump of a from that time.
 func recordOffline(t *testing.T, name string) {
 	net, dir, ctx := memnet.New(memnet.Config{}), t.TempDir(), t.Context()
 	a, b, c := startTyped(t, net, "a", dir), startTyped(t, net, "b", dir), startTyped(t, net, "c", dir)
@@ -238,8 +239,8 @@ func recordOffline(t *testing.T, name string) {
 	recordTrimmed(t, name, dir)
 }
 
-// recordTrimmed is like [fixture.Record], but first cuts most of the preallocated space off the logs
-// of the nodes in dir, because it would take most of a test's time to unpack.
+// recordTrimmed is like [fixture.Record], but first cuts most of the preallocated space off the
+// logs of the nodes in dir, because it would take most of a test's time to unpack.
 func recordTrimmed(t *testing.T, name, dir string) {
 	logs, err := filepath.Glob(filepath.Join(dir, "*", "log-*"))
 	fixture.Must(t, err)

@@ -38,8 +38,8 @@ func (f fallback) applyTo(h slog.Handler) slog.Handler {
 	return f.derive(h)
 }
 
-// mayAccept reports whether h may handle lines of a level. It never calls the application's handler.
-// Lines that the default logger would drop thus cost little, and cannot fill a queue.
+// mayAccept reports whether h may handle lines of a level. It never calls the application's
+// handler. Lines that the default logger would drop thus cost little, and cannot fill a queue.
 func mayAccept(h slog.Handler, level slog.Level) bool {
 	switch h := h.(type) {
 	case nil:

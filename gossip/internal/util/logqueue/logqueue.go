@@ -56,7 +56,8 @@ func New(l *slog.Logger) *Queue {
 }
 
 // Logger returns a logger that writes to the queue. It accepts all levels unless it leads to
-// [Default], because even the handler's Enabled method may be called only from the queue's goroutine.
+// [Default], because even the handler's Enabled method may be called only from the queue's
+// goroutine.
 func (q *Queue) Logger() *slog.Logger {
 	q.mu.Lock()
 	defer q.mu.Unlock()

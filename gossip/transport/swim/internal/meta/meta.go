@@ -6,9 +6,9 @@
 // An incarnation identifies a process. It consists of the start time and 8 random bytes, so
 // [bytes.Compare] tells which of two processes with the same name started later.
 //
-// The padding shows that the node has a certificate. Its contents are ignored. A reader takes any 32
-// bytes after the format for padding, so a node without a certificate also adds it if its details are
-// that long, and sets a flag that says so.
+// The padding shows that the node has a certificate. Its contents are ignored. A reader takes any
+// 32 bytes after the format for padding, so a node without a certificate also adds it if its
+// details are that long, and sets a flag that says so.
 //
 // A plain memberlist node has none of these fields. The releases that a node refuses publish only a
 // prefix of them, from which [Release] can still name them.
@@ -78,8 +78,8 @@ func Release(meta []byte) string {
 	return ""
 }
 
-// hasSerial reports whether the metadata has the serial number of a release. Releases 0.2 to 0.4 publish 1
-// in its place.
+// hasSerial reports whether the metadata has the serial number of a release. Releases 0.2 to 0.4
+// publish 1 in its place.
 func hasSerial(meta []byte) bool {
 	return len(meta) > IncarnationSize && meta[IncarnationSize] >= release.FirstSerial
 }
@@ -100,8 +100,8 @@ func split(meta []byte) (isPadded bool, details []byte) {
 	return true, rest[paddingSize:]
 }
 
-// Details is the part of a node's metadata that can change while it runs. A plain memberlist node has
-// the zero value.
+// Details is the part of a node's metadata that can change while it runs. A plain memberlist node
+// has the zero value.
 type Details struct {
 	Zone     string
 	Routes   bool     // the node accepts packets over links, and control packets

@@ -23,7 +23,8 @@ func ProcessOf(meta []byte) Process {
 	return Process{Incarnation: IDOf(meta), After: d.After, Tracks: d.Tracks}
 }
 
-// IDOf returns the Incarnation of [ProcessOf]. Unlike [Incarnation], it returns zeros if there is none.
+// IDOf returns the Incarnation of [ProcessOf]. Unlike [Incarnation], it returns zeros if there is
+// none.
 func IDOf(meta []byte) (incarnation [IncarnationSize]byte) {
 	if len(meta) >= IncarnationSize {
 		incarnation = [IncarnationSize]byte(meta)
