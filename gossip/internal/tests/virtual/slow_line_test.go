@@ -50,7 +50,7 @@ func TestDrainOvertakesBulkData(t *testing.T) {
 					t.Errorf("Drain took %v, want at most %v", took, tt.limit)
 				}
 
-				fixture.Must(t, a.Close())
+				fixture.Must(t, a.Crash())
 				time.Sleep(time.Millisecond) // a restart takes time
 				fixture.Start(t, net, "a")
 				if m := behind.Members()[0]; !m.Live() || m.Draining {
