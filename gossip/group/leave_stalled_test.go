@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -71,6 +72,7 @@ func TestForgottenCopyDelaysNoDeparture(t *testing.T) {
 		b.sync("g", stored)
 		fixture.Must(t, r.Close())
 		b.awaitMembers("g", "a* b+*")
+		synctest.Wait() // for the stores to record their syncs, which calls the hook
 		resumed, original := make(chan struct{}), dirs.SyncOpen
 		dirs.SyncOpen = func(f *os.File) error {
 			<-resumed
