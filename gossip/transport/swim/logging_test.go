@@ -72,6 +72,7 @@ func (s *quietSite) serve(addr string) {
 	fixture.Must(s.t, err)
 	g, err := host.Join(s.t.Context(), "g", group.Config{})
 	fixture.Must(s.t, err)
+	fixture.Must(s.t, s.call(time.Minute, g.Synced))
 	var grouped model.Map[string]
 	fixture.Must(s.t, g.Attach("data", &grouped))
 	fixture.Must(s.t, grouped.Set(s.t.Context(), addr, "v"))
