@@ -10,6 +10,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"io"
+	"log/slog"
 	"os"
 	"strings"
 	"sync"
@@ -99,6 +100,89 @@ func TestRefusedRenewalChangesNothing(t *testing.T) {
 	}
 }
 
+// A node keeps a working pair if peers would refuse the new one, and so does any other server.
+func TestWorseRenewalChangesNothing(t *testing.T) {
+	t.Parallel()
+	for cause, renewal := range map[string]tls.Certificate{
+		"expired at":  callCA.Issue(time.Now().Add(-time.Minute), "a"),
+		"not trusted": gossiptest.NewAuthority().Issue(time.Now().Add(time.Hour), "a"),
+	} {
+		t.Run(cause, func(t *testing.T) {
+			t.Parallel()
+			files := newTLSFixture(t, callCA, "a")
+			server := files.config()
+			a := fixture.Listen(t, "a", withTLS(files.config()))
+			b := fixture.Listen(t, "b", withTLS(callCA.Config("b")))
+
+			next, err := callCA.Write(t.TempDir(), "a", renewal)
+			fixture.Must(t, err)
+			files.renew(tlsFixture{next, t})
+			wantConnected(t, a.Node, b.Node)
+			wantTLSFailure(t, a.Node, cause)
+
+			if err := gossip.ReloadTLS(server); err == nil || !strings.Contains(err.Error(), cause) {
+				t.Errorf("ReloadTLS = %v, want an error with %q", err, cause)
+			}
+			if !servedLeaf(t, server).Equal(server.Certificates[0].Leaf) {
+				t.Error("the server has replaced its working certificate")
+			}
+		})
+	}
+}
+
+func servedLeaf(t *testing.T, server *tls.Config) *x509.Certificate {
+	t.Helper()
+	c, err := server.GetConfigForClient(new(tls.ClientHelloInfo))
+	fixture.Must(t, err)
+	return c.Certificates[0].Leaf
+}
+
+// A refused renewal takes effect when it is no longer worse, although its files have not changed.
+func TestRefusedRenewalTakesEffectLater(t *testing.T) {
+	t.Parallel()
+	for event, happen := range map[string]func(files, next tlsFixture, now *time.Time){
+		"its CA is added": func(files, next tlsFixture, _ *time.Time) {
+			files.write(files.CA, files.read(files.CA), files.read(next.CA))
+		},
+		"the old CA is replaced":  func(files, next tlsFixture, _ *time.Time) { files.write(files.CA, files.read(next.CA)) },
+		"the old one has expired": func(_, _ tlsFixture, now *time.Time) { *now = now.Add(48 * time.Hour) },
+	} {
+		files, next := newTLSFixture(t, callCA, "a"), newTLSFixture(t, gossiptest.NewAuthority(), "a")
+		files.Logger = slog.New(slog.DiscardHandler)
+		now := time.Now()
+		server := files.config()
+		server.Time = func() time.Time { return now }
+		files.renew(next)
+		if gossip.ReloadTLS(server) == nil {
+			t.Errorf("before %s: ReloadTLS = nil, want an error", event)
+		}
+
+		happen(files, next, &now)
+		fixture.Must(t, gossip.ReloadTLS(server))
+		if !servedLeaf(t, server).Equal(next.config().Certificates[0].Leaf) {
+			t.Errorf("after %s, the server still has its previous certificate", event)
+		}
+	}
+}
+
+// A server whose CA file is only for its clients takes a certificate from any CA, but only a valid one.
+func TestRenewalWithSeparateClientCA(t *testing.T) {
+	t.Parallel()
+	files := newTLSFixture(t, callCA, "a")
+	files.renewSelfSigned("a")
+	files.Logger = slog.New(slog.DiscardHandler)
+	server := files.config()
+
+	files.renewSelfSigned("a")
+	fixture.Must(t, gossip.ReloadTLS(server))
+
+	server.Time = func() time.Time { return time.Now().Add(-2 * time.Hour) }
+	files.renew(newTLSFixture(t, callCA, "a"))
+	if err := gossip.ReloadTLS(server); err == nil || !strings.Contains(err.Error(), "not valid before") {
+		t.Errorf("ReloadTLS = %v, want a refusal of the certificate that is not yet valid", err)
+	}
+}
+
 // The pair that stays is the latest good one, and the CAs still follow their file.
 func TestRefusedRenewalKeepsLatestPair(t *testing.T) {
 	t.Parallel()
@@ -111,7 +195,8 @@ func TestRefusedRenewalKeepsLatestPair(t *testing.T) {
 	t.Cleanup(func() { a.Close() })
 	b := fixture.Listen(t, "b", withTLS(nextCA.Config("b")))
 
-	files.renew(next) // from a CA that a does not trust yet
+	files.write(files.CA, files.read(files.CA), files.read(next.CA))
+	files.renew(next)
 	fixture.Must(t, a.Reload(t.Context()))
 	files.renewSelfSigned("other")
 	files.write(files.CA, files.read(next.CA))
