@@ -3,6 +3,7 @@
 package swim_test
 
 import (
+	"crypto/rand"
 	"net"
 	"slices"
 	"testing"
@@ -17,8 +18,10 @@ func TestBindAll(t *testing.T) {
 	if !slices.ContainsFunc(addrs, func(a net.Addr) bool { n, ok := a.(*net.IPNet); return ok && n.IP.IsGlobalUnicast() }) {
 		t.Skip("this machine has no address besides loopback")
 	}
+	key := []byte(rand.Text()[:16])
 	cfg := realConfig("a")
 	cfg.Bind = "0.0.0.0:0"
+	cfg.Key = key
 	a := start(t, cfg)
 	host, _, err := net.SplitHostPort(a.Addr())
 	if ip := net.ParseIP(host); err != nil || ip == nil || ip.IsUnspecified() {
@@ -26,6 +29,7 @@ func TestBindAll(t *testing.T) {
 	}
 	cfg = realConfig("b", "localhost"+a.Addr()[len(host):])
 	cfg.Bind, cfg.Advertise = ":0", "localhost:0"
+	cfg.Key = key
 	b := start(t, cfg)
 	if host, _, _ := net.SplitHostPort(b.Addr()); host != "127.0.0.1" {
 		t.Errorf("Advertise localhost:0: Addr() = %q, want host 127.0.0.1", b.Addr())

@@ -446,6 +446,7 @@ func TestIPv6WildcardFallsBack(t *testing.T) {
 	cfg := realConfig("node")
 	cfg.Bind = "[::]:" + port
 	cfg.Advertise = "127.0.0.1:0"
+	cfg.Key = []byte("0123456789abcdef")
 	c, err := net.Dial("tcp4", start(t, cfg).Addr())
 	if err != nil {
 		t.Fatal(err)

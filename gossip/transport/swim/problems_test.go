@@ -222,6 +222,8 @@ func TestProblemLoopback(t *testing.T) {
 				cfg.Join, other.Join = nil, []string{bound}
 			}
 			cfg.Advertise = loopback
+			cfg.Keys = [][]byte{nil}
+			other.Keys = cfg.Keys
 			a := startPatient(t, cfg)
 			startPatient(t, other)
 			time.Sleep(5 * time.Second)

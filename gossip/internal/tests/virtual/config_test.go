@@ -175,8 +175,8 @@ func TestAddresses(t *testing.T) {
 		{fields{advertise: "[::]:7946"}, "Advertise", noHost},
 		{fields{advertise: "224.0.0.1:7946"}, "Advertise", noHost},
 	} {
-		node := gossip.Config{Name: "a", Bind: tt.bind, Advertise: tt.advertise, Join: tt.join}
-		transport := swim.Config{Name: "a", Bind: tt.bind, Advertise: tt.advertise, Join: tt.join}
+		node := gossip.Config{Name: "a", Bind: tt.bind, Advertise: tt.advertise, Join: tt.join, Keys: [][]byte{nil}}
+		transport := swim.Config{Name: "a", Bind: tt.bind, Advertise: tt.advertise, Join: tt.join, Keys: [][]byte{nil}}
 		for prefix, err := range map[string]error{"gossip: Config.": node.Validate(), "swim: ": transport.Validate()} {
 			switch {
 			case tt.cause == good && err != nil:
