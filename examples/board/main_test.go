@@ -134,7 +134,7 @@ func TestBadFlags(t *testing.T) {
 		{"-page " + dir, "npm ci"},
 		{"-http 0.0.0.0:8080", "not a loopback address"},
 		{"-http 127.0.0.1", "not a loopback address"},
-		{"more", `unexpected argument "more"`},
+		{"more", "unexpected argument at position 1"},
 	} {
 		var stderr bytes.Buffer
 		if code := run(t.Context(), strings.Fields(tt.args), io.Discard, &stderr); code != 2 || !strings.Contains(stderr.String(), tt.want) {

@@ -120,7 +120,7 @@ func get(ctx context.Context, client *http.Client, url string) (page, error) {
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxBytes+1))
 	if len(body) > maxBytes {
-		err = fmt.Errorf("%s is larger than %d bytes", url, maxBytes)
+		err = fmt.Errorf("%s is larger than %d bytes", req.URL.Redacted(), maxBytes)
 	}
 	return page{resp.StatusCode, resp.Header.Get("Content-Type"), body, hasNoStore(resp.Header)}, err
 }

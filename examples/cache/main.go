@@ -33,24 +33,33 @@ func main() {
 	join := flag.String("join", "", "comma-separated `addresses` of nodes to join")
 	addr := flag.String("http", "127.0.0.1:8080", "`host:port` to listen on for clients")
 	origin := flag.String("origin", "", "`URL` of the server whose pages are cached (required)")
+	readKeys := cmdline.KeyFile(flag.CommandLine)
+	var hosts []string
+	cmdline.AllowHost(flag.CommandLine, &hosts)
 	flag.Parse()
 	cfg.Join = cmdline.SplitList(*join)
 	if u, err := url.Parse(*origin); err != nil || u.Host == "" || cfg.Name == "" || flag.NArg() > 0 {
 		fmt.Fprintln(os.Stderr, "usage: cache -name NAME -origin http://HOST:PORT [flags]; -help lists the flags")
 		os.Exit(2)
 	}
+	keys, err := readKeys()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "cache:", err)
+		os.Exit(2)
+	}
+	cfg.Keys = keys
 
 	// The first signal starts a graceful shutdown, and a second one ends the process immediately.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
-	if err := run(ctx, cfg, *addr, *origin); err != nil {
+	if err := run(ctx, cfg, *addr, *origin, hosts); err != nil {
 		fmt.Fprintln(os.Stderr, "cache:", err)
 		os.Exit(1)
 	}
 }
 
 // run serves until ctx ends or the node fails.
-func run(ctx context.Context, cfg gossip.Config, addr, origin string) error {
+func run(ctx context.Context, cfg gossip.Config, addr, origin string, hosts []string) error {
 	fromClients, err := net.Listen("tcp", addr)
 	if err != nil {
 		return err
@@ -65,7 +74,8 @@ func run(ctx context.Context, cfg gossip.Config, addr, origin string) error {
 		return err
 	}
 	c := newCache(node, origin)
-	front, back := newServer(c.forward), newServer(c.serve)
+	front := web.NewServer(onlyGet(c.forward), hosts...)
+	back := web.NewMemberServer(onlyGet(c.serve))
 	failed := make(chan error, 2)
 
 	// Serve the members first, then let them choose this node, and only then serve clients.
@@ -93,8 +103,8 @@ func step(f func(context.Context) error) error {
 	return f(ctx)
 }
 
-func newServer(get http.HandlerFunc) *http.Server {
+func onlyGet(get http.HandlerFunc) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /", get)
-	return web.NewServer(mux)
+	return mux
 }

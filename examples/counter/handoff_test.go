@@ -10,11 +10,11 @@ import (
 
 func TestFailedHandoffIsReported(t *testing.T) {
 	a := startProcess(t, "a")
-	cfg, addr, err := parseFlags([]string{"-name", "b", "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-join", a.gossip}, t.Output(), t.Output())
+	cfg, front, err := parseFlags([]string{"-name", "b", "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-join", a.gossip}, t.Output(), t.Output())
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := start(t.Context(), cfg, addr)
+	b, err := start(t.Context(), cfg, front)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -145,9 +145,11 @@ func TestFlags(t *testing.T) {
 	}{
 		{"-help", 0, "usage: counter"},
 		{"", 2, "-name"},
-		{"-name a b", 2, `"b"`},
+		{"-name a b", 2, "position 3"},
 		{"-name a -nonsense", 2, "nonsense"},
 		{"-name a -bind nowhere", 2, "Bind"},
+		{"-name a -bind :0", 2, "to make a key"},
+		{"-name a -bind :0 -key-file missing.key", 2, "missing.key"},
 		{"-name a -join x,,y", 2, "Join"},
 		{"-name a -bind 127.0.0.1:0 -http nowhere", 1, "http"},
 	} {

@@ -11,12 +11,12 @@ import (
 )
 
 func TestRestartsWithDirKeepOneTotal(t *testing.T) {
-	cfg, addr, err := parseFlags([]string{"-name", "a", "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-dir", t.TempDir()}, io.Discard, io.Discard)
+	cfg, front, err := parseFlags([]string{"-name", "a", "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-dir", t.TempDir()}, io.Discard, io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range int64(3) {
-		s, err := start(t.Context(), cfg, addr)
+		s, err := start(t.Context(), cfg, front)
 		if err != nil {
 			t.Fatal(err)
 		}

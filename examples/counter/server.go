@@ -32,8 +32,14 @@ type server struct {
 	http     *http.Server
 }
 
-func start(ctx context.Context, cfg gossip.Config, addr string) (*server, error) {
-	listener, err := net.Listen("tcp", addr)
+// httpConfig holds the values of -http and -allow-host.
+type httpConfig struct {
+	addr  string
+	hosts []string
+}
+
+func start(ctx context.Context, cfg gossip.Config, front httpConfig) (*server, error) {
+	listener, err := net.Listen("tcp", front.addr)
 	if err != nil {
 		return nil, fmt.Errorf("http: %w", err)
 	}
@@ -59,7 +65,7 @@ func start(ctx context.Context, cfg gossip.Config, addr string) (*server, error)
 	mux.HandleFunc("GET /favicon.ico", http.NotFound) // browsers request it automatically
 
 	// Requests are small and never forwarded, so the limits can be tighter than usual.
-	s.http = web.NewServer(mux)
+	s.http = web.NewServer(mux, front.hosts...)
 	s.http.Handler = noStore(s.http.Handler)
 	s.http.ReadHeaderTimeout = 5 * time.Second
 	s.http.ReadTimeout = 10 * time.Second

@@ -14,6 +14,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"os/signal"
 	"strings"
@@ -22,14 +23,16 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/textfile"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 var (
-	name = flag.String("name", "", "unique node name")
-	bind = flag.String("bind", "127.0.0.1:7946", "gossip address")
-	join = flag.String("join", "", "comma-separated gossip addresses of other nodes")
-	addr = flag.String("http", "", "serve on this address, which clients must be able to dial")
+	name    = flag.String("name", "", "unique node name")
+	bind    = flag.String("bind", "127.0.0.1:7946", "gossip address")
+	join    = flag.String("join", "", "comma-separated gossip addresses of other nodes")
+	keyFile = flag.String("key-file", "", "file with the shared key; required unless -bind is a loopback address")
+	addr    = flag.String("http", "", "serve on this address, which clients must be able to dial")
 
 	services model.PresenceMap[string]
 	client   = http.Client{Timeout: 10 * time.Second}
@@ -48,6 +51,12 @@ func run() (err error) {
 	cfg := gossip.Config{Name: *name, Bind: *bind, Logger: slog.Default()}
 	if *join != "" {
 		cfg.Join = strings.Split(*join, ",")
+	}
+	if *keyFile != "" {
+		cfg.Keys, err = textfile.ReadKeys(*keyFile)
+		if err != nil {
+			return err
+		}
 	}
 	node, err := gossip.Start(ctx, cfg)
 	if err != nil {
@@ -101,6 +110,11 @@ func serve(ctx context.Context, node *gossip.Node) error {
 }
 
 func hello(w http.ResponseWriter, r *http.Request) {
+	// Clients use the registered IP address. A web page could reach the server under its own name.
+	if host := (&url.URL{Host: r.Host}).Hostname(); host != "localhost" && net.ParseIP(host) == nil {
+		http.Error(w, "use localhost or an IP address", http.StatusForbidden)
+		return
+	}
 	if r.URL.Path == "/slow" {
 		time.Sleep(2 * time.Second)
 	}

@@ -44,6 +44,7 @@ func main() {
 	flag.StringVar(&o.publish, "publish", "", "`file` to distribute, under its base name")
 	flag.IntVar(&o.copies, "copies", 2, "number of nodes that must keep the published file")
 	flag.Float64Var(&o.limit, "limit", 0, "save each file at no more than this many `MiB` per second (0 means no limit)")
+	readKeys := cmdline.KeyFile(flag.CommandLine)
 	flag.Parse()
 	if cfg.Name == "" || o.dir == "" || o.copies < 1 || !(o.limit >= 0) || flag.NArg() > 0 {
 		fmt.Fprintln(os.Stderr, "usage: distribute -name NAME -dir DIRECTORY [-publish FILE] [flags]; -help lists the flags")
@@ -52,6 +53,12 @@ func main() {
 	// The node is stored too, so that the pins survive a restart of all nodes.
 	cfg.Join, cfg.Dir = cmdline.SplitList(*join), filepath.Join(o.dir, "node")
 	slog.SetLogLoggerLevel(slog.LevelWarn) // other records would disturb the progress bars
+	keys, err := readKeys()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "distribute:", err)
+		os.Exit(2)
+	}
+	cfg.Keys = keys
 
 	// The first signal starts a graceful shutdown, and a second one ends the process immediately.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

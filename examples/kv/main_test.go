@@ -47,7 +47,7 @@ func TestHelpAndVersionCommands(t *testing.T) {
 			t.Errorf("kv %s = %d, %.80q, %q; want the output of kv %s", command, code, got, stderr, same)
 		}
 	}
-	for command, want := range map[string]string{"help lits": `unknown command "lits"`, "help get put": "at most one", "version 2": `unexpected argument "2"`} {
+	for command, want := range map[string]string{"help lits": `unknown command "lits"`, "help get put": "at most one", "version 2": `unexpected argument at position 1`} {
 		if stdout, stderr, code := runHere(t, strings.Fields(command)...); code != 2 || stdout != "" || !strings.Contains(stderr, want) {
 			t.Errorf("kv %s = %d, %q, %q; want 2 and %q", command, code, stdout, stderr, want)
 		}

@@ -107,6 +107,7 @@ func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 		o.duration, err = cmdline.ParseDuration(text)
 		return err
 	})
+	readKeys := cmdline.KeyFile(fs)
 	err := cmdline.Parse(fs, args, help, stdout)
 	set := map[string]bool{}
 	fs.Visit(func(f *flag.Flag) { set[f.Name] = true })
@@ -118,6 +119,8 @@ func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 		return o, fmt.Errorf("-for: %v, want more than 0", o.duration)
 	case o.config.Name == "" && nodeFlags:
 		return o, errors.New("-role, -bind, and -join need -name")
+	case o.config.Name == "" && set["key-file"]:
+		return o, errors.New("-key-file needs -name")
 	case o.config.Name != "" && set["n"]:
 		return o, errors.New("-n: cannot be combined with -name, which runs a single node")
 	case o.nodes < 2 || o.nodes > maxNodes:
@@ -128,5 +131,9 @@ func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 		return o, nil
 	}
 	o.config.Cluster = cluster
+	o.config.Keys, err = readKeys()
+	if err != nil {
+		return o, err
+	}
 	return o, o.config.Validate()
 }

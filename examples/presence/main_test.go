@@ -106,7 +106,7 @@ func TestFlags(t *testing.T) {
 		output string
 	}{
 		{"-help", 0, "usage: presence"},
-		{"a", 2, `"a"`},
+		{"a", 2, "position 1"},
 		{"-nonsense", 2, "nonsense"},
 		{"-n 1", 2, "-n"},
 		{"-for -1s", 2, "-for"},

@@ -42,6 +42,9 @@ func main() {
 	join := flag.String("join", "", "comma-separated `addresses` of nodes to join")
 	addr := flag.String("http", "127.0.0.1:8080", "`host:port` to listen on for clients")
 	dir := flag.String("dir", "", "`directory` for this node's data (required)")
+	readKeys := cmdline.KeyFile(flag.CommandLine)
+	var hosts []string
+	cmdline.AllowHost(flag.CommandLine, &hosts)
 	flag.Parse()
 	if cfg.Name == "" || *dir == "" || flag.NArg() > 0 {
 		fmt.Fprintln(os.Stderr, "usage: shards -name NAME -dir DIRECTORY [flags]; -help lists the flags")
@@ -49,18 +52,24 @@ func main() {
 	}
 	// The node is stored too, so that it still knows the holders of each partition after all nodes have stopped.
 	cfg.Join, cfg.Dir = cmdline.SplitList(*join), filepath.Join(*dir, "node")
+	keys, err := readKeys()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "shards:", err)
+		os.Exit(2)
+	}
+	cfg.Keys = keys
 
 	// The first signal starts a graceful shutdown, and a second one ends the process immediately.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
-	if err := run(ctx, cfg, *addr, filepath.Join(*dir, "partitions")); err != nil {
+	if err := run(ctx, cfg, *addr, filepath.Join(*dir, "partitions"), hosts); err != nil {
 		fmt.Fprintln(os.Stderr, "shards:", err)
 		os.Exit(1)
 	}
 }
 
 // run serves until ctx ends, the node is decommissioned, or it fails.
-func run(ctx context.Context, cfg gossip.Config, addr, dir string) error {
+func run(ctx context.Context, cfg gossip.Config, addr, dir string, hosts []string) error {
 	fromClients, err := net.Listen("tcp", addr)
 	if err != nil {
 		return err
@@ -80,7 +89,8 @@ func run(ctx context.Context, cfg gossip.Config, addr, dir string) error {
 	}
 	c := newCluster(cfg.Name, node, host)
 	a := newAPI(c)
-	front, back := web.NewServer(a.forClients()), web.NewServer(a.forMembers())
+	front := web.NewServer(a.forClients(), hosts...)
+	back := web.NewMemberServer(a.forMembers())
 	failed := make(chan error, 2)
 	go func() { failed <- back.Serve(fromMembers) }()
 

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/textfile"
 )
 
 // Parse parses args, which may hold only flags. With -h, it prints help and the flags to stdout and
@@ -24,7 +26,7 @@ func Parse(fs *flag.FlagSet, args []string, help string, stdout io.Writer) error
 		fs.SetOutput(stdout)
 		fs.PrintDefaults()
 	case err == nil && fs.NArg() > 0:
-		return fmt.Errorf("unexpected argument %q", fs.Arg(0))
+		return fmt.Errorf("unexpected argument at position %d", len(args)-fs.NArg()+1) // it may be a secret
 	}
 	return err
 }
@@ -52,6 +54,31 @@ func Warn(fs *flag.FlagSet, args []string, stderr io.Writer, repeatable ...strin
 		}
 	})
 	_ = again.Parse(args) // cannot fail, because fs accepted args
+}
+
+// KeyFile defines the flag -key-file. Once fs is parsed, the returned function reads the keys for
+// gossip.Config.Keys, which are nil without the flag.
+func KeyFile(fs *flag.FlagSet) (read func() ([][]byte, error)) {
+	// The flag does not read the file itself, because package flag would quote a misplaced key.
+	name := fs.String("key-file", "", "`file` with the key that all nodes share, as from openssl rand -hex 32; required unless -bind is a loopback address")
+	return func() ([][]byte, error) {
+		if *name == "" {
+			return nil, nil
+		}
+		keys, err := textfile.ReadKeys(*name)
+		if err != nil {
+			return nil, fmt.Errorf("-key-file: %w", err)
+		}
+		return keys, nil
+	}
+}
+
+// AllowHost defines the flag -allow-host, which appends to names.
+func AllowHost(fs *flag.FlagSet, names *[]string) {
+	fs.Func("allow-host", "comma-separated host `names` that HTTP clients may use, besides localhost and IP addresses; may be repeated", func(list string) error {
+		*names = append(*names, SplitList(list)...)
+		return nil
+	})
 }
 
 // ParseDuration is time.ParseDuration with the additional unit d, which is 24 hours.

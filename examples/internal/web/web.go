@@ -2,6 +2,7 @@
 package web
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"time"
@@ -12,13 +13,25 @@ const (
 	writeTimeout = 90 * time.Second // includes reading the body, and trying several members in turn
 )
 
-// NewServer returns a server that disconnects stalled and idle clients. It answers with 403 if a
-// web page of another origin sends a request with any method but GET, HEAD, or OPTIONS.
-//
-// The timeouts end when h takes over a connection, as for a WebSocket.
-func NewServer(h http.Handler) *http.Server {
+// NewServer is like [NewMemberServer], for a listener that browsers can reach. It answers with 403
+// if a request fails [AllowsHost] with the given names, or if a web page of another origin sends one
+// with any method but GET, HEAD, or OPTIONS.
+func NewServer(h http.Handler, names ...string) *http.Server {
+	h = http.NewCrossOriginProtection().Handler(h)
+	return NewMemberServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !AllowsHost(r, names) {
+			http.Error(w, fmt.Sprintf("the host name %.255q is not allowed: use localhost or an IP address", r.Host), http.StatusForbidden)
+			return
+		}
+		h.ServeHTTP(w, r)
+	}))
+}
+
+// NewMemberServer returns a server for the calls of other members. It disconnects stalled and idle
+// clients. The timeouts end when h takes over a connection, as for a WebSocket.
+func NewMemberServer(h http.Handler) *http.Server {
 	return &http.Server{
-		Handler:           http.NewCrossOriginProtection().Handler(h),
+		Handler:           h,
 		ReadHeaderTimeout: 10 * time.Second,
 		ReadTimeout:       readTimeout,
 		WriteTimeout:      writeTimeout,

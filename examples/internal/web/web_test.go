@@ -25,12 +25,23 @@ func TestOtherSites(t *testing.T) {
 		{"POST", http.Header{"Sec-Fetch-Site": {"cross-site"}}, 403},
 		{"DELETE", http.Header{"Origin": {"https://example.org"}}, 403},
 	} {
-		r := httptest.NewRequest(tt.method, "/", nil)
+		r := httptest.NewRequest(tt.method, "http://localhost/", nil)
 		r.Header = tt.header
 		w := httptest.NewRecorder()
 		server.Handler.ServeHTTP(w, r)
 		if w.Code != tt.want {
 			t.Errorf("%s with %v = %d, want %d", tt.method, tt.header, w.Code, tt.want)
+		}
+	}
+}
+
+func TestServerChecksHost(t *testing.T) {
+	server := NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), "app.example")
+	for url, want := range map[string]int{"http://app.example/": 200, "http://other.example/": 403} {
+		w := httptest.NewRecorder()
+		server.Handler.ServeHTTP(w, httptest.NewRequest("GET", url, nil))
+		if w.Code != want {
+			t.Errorf("GET %s = %d, want %d", url, w.Code, want)
 		}
 	}
 }
@@ -56,9 +67,9 @@ func TestStalledClientIsDisconnected(t *testing.T) {
 		reads         bool
 	}{
 		{"header", "GET / HTTP/1.1\r\n", true},
-		{"body", "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n", true},
-		{"response", "GET / HTTP/1.1\r\nHost: a\r\n\r\n", false},
-		{"idle", "GET / HTTP/1.1\r\nHost: a\r\n\r\n", true},
+		{"body", "PUT / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n", true},
+		{"response", "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n", false},
+		{"idle", "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n", true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
