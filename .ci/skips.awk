@@ -1,6 +1,10 @@
 # Reads the output of go test -v. Prints each package's result, and the logs of the tests that did not
 # pass. Exits with 1 if a test skipped itself, unless the machine lacks IPv6, which CI cannot install.
 
+/^\trunning tests:/ { listing = 1 }
+listing && /^\t\t/ { hung = hung " " $1 }
+/^$/ { listing = 0 }
+
 /^=== (RUN|PAUSE|CONT|NAME) / { test = $3; next }
 /^ *--- PASS: / { delete logs[$3]; test = ""; next }
 /^ *--- (FAIL|SKIP): / {
@@ -27,6 +31,7 @@ function flush(name) {
 
 END {
 	flush()
+	if (hung != "") print "these tests timed out:" hung # the stacks above can fill a truncated log
 	if (skipped != "") {
 		print "these tests must not skip in CI:" skipped
 		exit 1

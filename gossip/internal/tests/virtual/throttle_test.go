@@ -241,8 +241,12 @@ func TestOverwritingUnsentIsNotThrottled(t *testing.T) {
 		if !b.Has("exhaust 0", "999")() || !b.Has("exhaust 1", "v!")() || !b.Has("exhaust 2", "")() {
 			t.Error("the last values did not arrive")
 		}
-		for a.Map.TrySet(t.Context(), "exhaust 3", "v") == nil { // a key that was sent is throttled again
-			time.Sleep(time.Millisecond)
+
+		// A key that was sent is throttled again.
+		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+		exhaust(t, a)
+		if err := a.Map.TrySet(t.Context(), "first", "v"); !errors.Is(err, gossip.ErrThrottled) {
+			t.Errorf("TrySet of a key that was sent: %v, want ErrThrottled", err)
 		}
 	})
 }
