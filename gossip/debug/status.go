@@ -122,6 +122,9 @@ type Collection struct {
 	Waiting []string `json:"waiting"`
 	// WaitingFor lists the names of the nodes that collection is waiting for, in sorted order.
 	WaitingFor []string `json:"waiting_for"`
+	// Reserve describes the tombstones that the node keeps for the nodes that are away. It is nil if
+	// there are no such tombstones or nodes.
+	Reserve *Reserve `json:"reserve,omitempty"`
 	// Collected is the number of tombstones and expired updates that the node has dropped.
 	Collected uint64 `json:"collected"`
 	// Resets is the number of times that the node, by comparing its state with its peers, removed
@@ -133,6 +136,20 @@ type Collection struct {
 	// Retired is the number of node names that have a retired incarnation, because the node left, was
 	// lost, or started a new incarnation.
 	Retired int `json:"retired"`
+}
+
+// Reserve describes the tombstones that a node keeps for the nodes that are away. See [gossip.Reserve].
+type Reserve struct {
+	// Tombstones is the number of tombstones in the reserve.
+	Tombstones int `json:"tombstones"`
+	// Bytes is the approximate memory that they take.
+	Bytes int64 `json:"bytes"`
+	// MaxBytes is the limit on Bytes.
+	MaxBytes int64 `json:"max_bytes"`
+	// Nodes lists the nodes that are away and not retired, in sorted order.
+	Nodes []string `json:"nodes"`
+	// Forgotten is the number of tombstones that the reserve has dropped for lack of room.
+	Forgotten uint64 `json:"forgotten"`
 }
 
 // Space describes the data that a node holds in one space.
@@ -148,7 +165,7 @@ type Space struct {
 	MaxBytes int64 `json:"max_bytes,omitempty"`
 	// Refused is the number of local writes rejected because of MaxKeys or MaxBytes.
 	Refused uint64 `json:"refused,omitempty"`
-	// Tombstones is the number of tombstones that await collection.
+	// Tombstones is the number of tombstones that await collection or are in the reserve.
 	Tombstones int `json:"tombstones"`
 	// Expired is the number of expired updates that await collection.
 	Expired int `json:"expired"`
@@ -179,6 +196,11 @@ func status(n *gossip.Node) Status {
 			Waiting: append([]string{}, s.Waiting...), WaitingFor: append([]string{}, s.WaitingFor...),
 			Collected: s.Stats.Collected, Resets: s.Stats.Resets, Repairs: s.Stats.Repairs, Retired: s.Retired,
 		},
+	}
+	if r := s.Reserve; r.Tombstones > 0 || len(r.Nodes) > 0 {
+		out.Collection.Reserve = &Reserve{
+			Tombstones: r.Tombstones, Bytes: r.Bytes, MaxBytes: r.MaxBytes, Nodes: append([]string{}, r.Nodes...), Forgotten: s.Stats.Forgotten,
+		}
 	}
 	if s.Store.Dir != "" {
 		out.Store = &Store{Dir: s.Store.Dir, Error: s.Store.Failure}

@@ -30,6 +30,7 @@ func (m *Monitor) NoteTick(e *engine.Engine) {
 	m.checkMajority(now, e)
 	m.checkRepair(now, e)
 	m.checkDeadData(now, e)
+	m.checkReserve(e)
 	if !m.hasTombstones && e.OldestDead() > 0 {
 		m.hasTombstones = true
 		m.collection.RunIn(0)
