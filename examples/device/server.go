@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// maxAbsence is how long a device can stay offline without bringing back deleted keys. While
-	// any device is away, the servers keep each tombstone for that long.
-	maxAbsence = 7 * 24 * time.Hour
+	// excludeAfter is how long a server that has crashed waits for the devices that were connected.
+	// It collects no tombstones until most of them are back.
+	excludeAfter = 7 * 24 * time.Hour
 
 	// leaveTimeout limits a shutdown. The last server would otherwise wait for every download.
 	leaveTimeout = 10 * time.Second
@@ -31,8 +31,7 @@ func startServer(ctx context.Context, name, dir string) (*gossip.Node, error) {
 		Dir:          dir,
 		Bind:         "127.0.0.1:0",
 		Key:          key,
-		RemoveAfter:  maxAbsence,
-		ExcludeAfter: maxAbsence, // for devices that never return after their server crashes
+		ExcludeAfter: excludeAfter,
 	})
 }
 

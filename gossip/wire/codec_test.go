@@ -53,7 +53,7 @@ func TestEveryFieldIsEncoded(t *testing.T) {
 	t.Parallel()
 	c := New("test")
 	seen := map[string]bool{}
-	for _, m := range samples() {
+	for _, m := range append(samples(), absenceSample(testAbsence)) {
 		got, err := c.Decode(c.Encode(m))
 		if err != nil || !reflect.DeepEqual(got, m) {
 			t.Errorf("%v: decoded\n%+v, %v, want\n%+v", m.Kind, got, err, m)

@@ -252,7 +252,12 @@ func (g gen) message(kind message.Kind) *message.Message {
 		}
 	}
 	for range g.count(3) {
-		m.SeatSum, m.Seats = g.number(), append(m.Seats, message.Seat{Node: g.replica().Node, Turn: g.number(), Failed: clock.Timestamp(g.number()), Pinned: g.number()})
+		seat := message.Seat{Node: "n" + g.replica().Node, Turn: g.number(), Failed: clock.Timestamp(g.number()), Pinned: g.number()}
+		if g.bool() {
+			seat.Absence = message.Absence{Epoch: g.number(), Settled: clock.Timestamp(g.number()), Weight: g.number(), Client: g.bool()}
+		}
+		m.SeatSum = g.number()
+		m.Seats = append(m.Seats, seat)
 	}
 	switch kind {
 	case message.Repair:

@@ -216,3 +216,9 @@ func TestLostMajorityBlamesNoHealthyMember(t *testing.T) {
 	}
 	checkPage(t, listen(t, serveViews(t, views)), ", waiting for cat")
 }
+
+func TestReserveNamesAbsentNodes(t *testing.T) {
+	reserve := gossip.Reserve{Tombstones: 1200, Bytes: 300 << 10, MaxBytes: 2 << 20, Nodes: []string{"bob", "cat"}}
+	views := []gossip.View{{Name: "amy", State: "alive", Reserve: reserve, Away: 2}}
+	checkPage(t, listen(t, serveViews(t, views)), "1,200 in reserve (300 of 2,048 KiB) for bob, cat")
+}

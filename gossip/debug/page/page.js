@@ -38,7 +38,7 @@ const milliseconds = nanoseconds => nanoseconds / 1e6
 const compare = new Intl.Collator('en', { numeric: true }).compare
 const zoneName = zone => zone || 'No zone'
 const shorten = (text, length) => text.length <= length ? text : `${text.slice(0, Math.floor((length - 1) / 2))}…${text.slice(-Math.ceil((length - 1) / 2))}`
-const listNames = names => names.slice(0, maxNames).join(', ') + (names.length > maxNames ? ` and ${names.length - maxNames} more` : '')
+const listNames = (names, count = names.length) => names.slice(0, maxNames).join(', ') + (count > maxNames ? ` and ${count - maxNames} more` : '')
 
 // groupBy returns a Map from each key to its items, in their original order.
 function groupBy (items, keyOf) {
@@ -266,6 +266,15 @@ function waiting (node) {
   return [toggle(`waiting:${encodeURIComponent(node.Name)}`, [since(node.Oldest) + names], [list], false), list]
 }
 
+// reserve returns the size of a node's reserve of tombstones, and the nodes that it serves.
+function reserve (node) {
+  if (!node.Reserve?.Tombstones) return []
+  const kib = bytes => Math.ceil(bytes / 1024).toLocaleString('en')
+  const { Tombstones, Bytes, MaxBytes, Nodes } = node.Reserve
+  const size = `${Tombstones.toLocaleString('en')} in reserve (${kib(Bytes)} of ${kib(MaxBytes)} KiB)`
+  return [make('div', { class: 'soft' }, node.Away ? `${size} for ${listNames(Nodes, node.Away)}` : size)]
+}
+
 // labeledRow returns a row for a table. A narrow screen shows each cell after the first two with its
 // column's name.
 function labeledRow (table, ...cells) {
@@ -291,7 +300,7 @@ function nodeRow (node, now) {
     cell(isLagging(node) || node.CatchUp.From ? 'text wait' : '', lacks(node)),
     cell(clock ? 'bad' : '', clock ? `${clock > 0 ? '+' : '−'}${span(Math.abs(clock))}` : 'OK'),
     cell(node.Store.Failure ? 'bad' : '', node.Store.Failure ? 'failing' : node.Store.Dir ? 'OK' : 'memory only'),
-    cell('text', ...waiting(node)))
+    cell('text', ...waiting(node), ...reserve(node)))
   return labeledRow('nodes', ...cells)
 }
 

@@ -118,6 +118,9 @@ func statusRows(s debug.Status) [][]string {
 			addIfSet("collection", "delayed: "+reason)
 		}
 	}
+	if r := s.Collection.Reserve; r != nil && r.Tombstones > 0 {
+		addIfSet("deletes kept for", strings.Join(r.Nodes, ", "))
+	}
 	return rows
 }
 
