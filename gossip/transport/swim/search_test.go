@@ -192,6 +192,7 @@ func TestDualStackSeed(t *testing.T) {
 			for i, at := range []string{up4, up6} {
 				cfg := nw.defaults(fmt.Sprint("seed", i))
 				cfg.Bind = at
+				cfg.Keys = [][]byte{nil}
 				start(t, cfg)
 			}
 			cfg := nw.defaults("node", "seeds.example")
