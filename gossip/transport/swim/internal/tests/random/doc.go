@@ -16,9 +16,13 @@
 // on whenever a node is synced, even if it has wrong seeds or a wrong key, or a firewall refuses
 // it. The rules are in ordinary_oracle_test.go.
 //
-// No outage lasts as long as Config.RemoveAfter, and none looks exactly like a first boot to a new
-// node; ordinary_seeds_test.go lists those cases. The client uses only a Map. By default, the
-// random histories begin with at most five servers:
+// In other rounds, servers and devices are away for up to four weeks, while all sides set and
+// delete the same keys. The last change of each key must win; ordinary_absence_test.go lists the
+// conditions.
+//
+// No outage looks exactly like a first boot to a new node; ordinary_seeds_test.go lists those
+// cases. The client uses only a Map. By default, the random histories begin with at most five
+// servers:
 //
 //	go test -tags long ./gossip/transport/swim/internal/tests/random -run TestOrdinaryUse -servers 30 -first 100 -seeds 20
 package random

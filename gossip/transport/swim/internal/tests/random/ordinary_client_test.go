@@ -20,6 +20,9 @@ type client struct {
 	serial int
 	live   []string // the keys that it has set, and not deleted
 	paused bool     // it only probes
+
+	changesRows bool
+	near, far   side
 }
 
 // step makes one second's calls.
@@ -33,6 +36,9 @@ func (c *client) step() {
 		return
 	}
 
+	if c.changesRows {
+		c.changeRows()
+	}
 	if len(c.live) > 10 {
 		c.delete(c.pickServer(servers), pick(c.rand, c.live))
 	}
@@ -61,20 +67,20 @@ func (c *client) newKey(prefix string) string {
 }
 
 // write makes a call that must succeed, and reports whether it did.
-func (c *client) write(s *server, call func(context.Context) error) bool {
+func (c *client) write(node string, call func(context.Context) error) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	err := call(ctx)
 	if err != nil {
-		c.d.oracle.failf(failedCall, "a write on %s: %v", s, err)
+		c.d.oracle.failf(failedCall, "a write on %s: %v", node, err)
 	}
 	return err == nil
 }
 
 func (c *client) set(s *server, key string) bool {
-	ok := c.write(s, func(ctx context.Context) error { return s.data.Set(ctx, key, "v") })
+	ok := c.write(s.String(), func(ctx context.Context) error { return s.data.Set(ctx, key, "v") })
 	if ok {
-		c.d.oracle.onSet(s, key)
+		c.d.oracle.onSet(key)
 		c.trace("%s sets %s", s, key)
 	}
 	return ok
@@ -82,14 +88,14 @@ func (c *client) set(s *server, key string) bool {
 
 func (c *client) setTTL(s *server, value string) {
 	key := c.newKey("session")
-	c.write(s, func(ctx context.Context) error { return s.data.SetTTL(ctx, key, value, 10*time.Second) })
+	c.write(s.String(), func(ctx context.Context) error { return s.data.SetTTL(ctx, key, value, 10*time.Second) })
 }
 
 func (c *client) delete(s *server, key string) {
 	c.live = slices.DeleteFunc(c.live, func(k string) bool { return k == key })
 	c.d.oracle.onDelete(s, key, s.shows(key))
 	c.trace("%s deletes %s", s, key)
-	if c.write(s, func(ctx context.Context) error { return s.data.Delete(ctx, key) }) {
+	if c.write(s.String(), func(ctx context.Context) error { return s.data.Delete(ctx, key) }) {
 		c.set(s, receiptOf(key))
 	}
 }
@@ -118,7 +124,7 @@ func (c *client) probe(servers []*server) {
 	}
 	writer, reader := pair[0], pair[1]
 	key := c.newKey("probe")
-	if !c.write(writer, func(ctx context.Context) error { return writer.data.SetTTL(ctx, key, key, 2*callTimeout) }) {
+	if !c.write(writer.String(), func(ctx context.Context) error { return writer.data.SetTTL(ctx, key, key, 2*callTimeout) }) {
 		return
 	}
 

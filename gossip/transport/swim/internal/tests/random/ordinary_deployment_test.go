@@ -62,8 +62,7 @@ type machine struct {
 	server *server // the latest one
 	gone   bool    // it will run no further server
 
-	hasData  bool // its directory has been synced
-	isMember bool // it has not called Leave since it took part in an agreement of all servers
+	hasData bool // its directory has been synced
 }
 
 // A phase is a stage in the life of a server.
@@ -90,7 +89,7 @@ type server struct {
 	hasResolved bool // DNS has worked at some time since it started
 	isAtLimit   bool // see avoidLimits
 
-	agreed bool    // it was running when all servers last agreed
+	agreed bool    // it was running when all servers last agreed, and has not been removed since
 	left   bool    // all other servers could see it leave
 	island *island // nil until it is synced
 }
@@ -118,6 +117,9 @@ type deployment struct {
 	oracle   *outcomes
 	machines []*machine
 	servers  []*server // including those that have stopped
+
+	devices     []*device // those of the current absence
+	deviceCount int
 
 	release  release // of the servers that start from now on
 	seeds    []*machine
@@ -157,6 +159,24 @@ func (d *deployment) background(call func() func()) {
 	go func() { d.results <- call() }()
 }
 
+// call makes a slow call, and returns its result. The deployment keeps running meanwhile.
+func (d *deployment) call(timeout time.Duration, f func(context.Context) error) (err error) {
+	isDone := false
+	d.background(func() func() {
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		defer cancel()
+		result := f(ctx)
+		return func() {
+			err = result
+			isDone = true
+		}
+	})
+	if !d.waitUntil(2*timeout, func() bool { return isDone }) {
+		d.t.Fatalf("a call with a timeout of %v does not return", timeout)
+	}
+	return err
+}
+
 // wait lets time pass, and handles the results of background calls as they arrive.
 func (d *deployment) wait(duration time.Duration) {
 	for range max(duration/time.Second, 1) {
@@ -187,6 +207,11 @@ func (d *deployment) waitUntil(timeout time.Duration, cond func() bool) bool {
 // in returns the servers that are in one of the given phases.
 func (d *deployment) in(phases ...phase) []*server {
 	return slices.DeleteFunc(slices.Clone(d.servers), func(s *server) bool { return !slices.Contains(phases, s.phase) })
+}
+
+// servingOn returns the synced servers on one side of the partition.
+func (d *deployment) servingOn(isCutOff bool) []*server {
+	return slices.DeleteFunc(d.in(serving), func(s *server) bool { return d.cutOff[s.machine.name] != isCutOff })
 }
 
 // onSameSide reports whether no partition separates two machines.
@@ -365,7 +390,6 @@ func (d *deployment) leave(servers ...*server) {
 		}
 		d.history.notef("%s leaves (for good: %t)", s, s.machine.gone)
 		s.phase = leaving
-		s.machine.isMember = false
 		d.background(func() func() {
 			ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 			defer cancel()
@@ -408,9 +432,12 @@ func (d *deployment) successorOf(m *machine) *machine {
 	return d.addMachine(d.cutOff[m.name])
 }
 
-// close ends all servers and background calls.
+// close ends all servers, devices, and background calls.
 func (d *deployment) close() {
 	d.onStep = func() {}
+	for _, dev := range d.devices {
+		d.switchOff(dev, false)
+	}
 	for _, s := range d.servers {
 		d.awaitStart(s)
 	}

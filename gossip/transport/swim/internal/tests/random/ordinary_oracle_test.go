@@ -12,8 +12,8 @@ import (
 
 // This file allows the outcomes under "What can go wrong" in gossip/docs/guarantees.md, and no
 // others. It knows the operator's actions and the client's calls. From the nodes, it reads only
-// their data and their member lists. No fault lasts as long as Config.RemoveAfter, and no history
-// reaches the limits of the rule for founding a cluster; see avoidLimits.
+// their data and their member lists. No history reaches the limits of the rule for founding a
+// cluster, or of the rule that a delete wins; see avoidLimits and ordinary_absence_test.go.
 
 const (
 	lostWrite    rule = "lost write"
@@ -31,14 +31,10 @@ const callTimeout = 10 * time.Second
 
 // An island is a set of servers that have synced with each other. A server that syncs without
 // reaching a synced one founds a new island. It must have stored data, unless all data is lost.
-type island struct {
-	founder *server
-	hadLeft bool // the founder continued with stored data, but was no longer a member
-}
+type island struct{ founder *server }
 
 // An entry is what the client has done with one key. It sets each key once.
 type entry struct {
-	writer    *island
 	isSettled bool // all servers have agreed since the write
 	mayBeLost bool // all servers that showed the key have lost their state
 
@@ -47,7 +43,6 @@ type entry struct {
 	isDeleted bool
 	deleter   *island
 	wasUnseen bool // the deleting server did not show the key
-	mayReturn bool // the manual allows the write to beat the delete
 }
 
 func receiptOf(key string) string { return "deleted/" + key }
@@ -56,6 +51,7 @@ func receiptOf(key string) string { return "deleted/" + key }
 type outcomes struct {
 	d       *deployment
 	entries map[string]*entry
+	rows    map[string]*rowWrite
 	disks   map[*machine]map[string]string // what each stored machine showed when it last stopped
 	main    *island                        // the island of all servers before the current outage
 
@@ -63,7 +59,7 @@ type outcomes struct {
 }
 
 func newOutcomes(d *deployment) *outcomes {
-	return &outcomes{d: d, entries: map[string]*entry{}, disks: map[*machine]map[string]string{}}
+	return &outcomes{d: d, entries: map[string]*entry{}, rows: map[string]*rowWrite{}, disks: map[*machine]map[string]string{}}
 }
 
 func (o *outcomes) failf(r rule, format string, args ...any) {
@@ -96,8 +92,8 @@ func (o *outcomes) onSynced(s *server) {
 		return
 	}
 
-	s.island = &island{founder: s, hadLeft: s.machine.hasData && !s.machine.isMember}
-	o.d.history.notef("%s is synced, and founds an island (had left: %t)", s, s.island.hadLeft)
+	s.island = &island{founder: s}
+	o.d.history.notef("%s is synced, and founds an island", s)
 }
 
 // onStopped accounts for the state of a server that has stopped. hasLeft reports whether Leave or
@@ -151,17 +147,28 @@ func (s *server) shows(key string) bool {
 	return ok
 }
 
-func (o *outcomes) onSet(s *server, key string) { o.entries[key] = &entry{writer: s.island} }
+func (o *outcomes) onSet(key string) { o.entries[key] = &entry{} }
 
 func (o *outcomes) onDelete(s *server, key string, wasShown bool) {
 	e := o.entries[key]
 	e.isDeleted = true
 	e.deleter = s.island
 	e.wasUnseen = !wasShown
+}
 
-	// No node keeps tombstones for one that has left, although it can restart alone from its
-	// directory. A delete need not beat the writes that it has not seen from there.
-	e.mayReturn = e.wasUnseen && e.writer.hadLeft && e.writer != e.deleter
+// onRemoval records that the partition has outlasted Config.RemoveAfter. The two sides no longer
+// count each other as members, and must find each other again.
+func (o *outcomes) onRemoval() {
+	far := o.d.servingOn(true)
+	if len(far) == 0 {
+		return
+	}
+
+	away := &island{founder: far[0]}
+	for _, s := range far {
+		s.island = away
+		s.agreed = false
+	}
 }
 
 // onBurst records that more than Config.DeadMargin will expire during an outage.
@@ -262,15 +269,23 @@ func (o *outcomes) checkStall(p probe, err error) {
 // disagreement returns a server whose data differs from that of the first, or nil.
 func (o *outcomes) disagreement() *server {
 	servers := o.d.in(serving)
-	first := maps.Collect(servers[0].data.Prefix("k"))
-	receipts := maps.Collect(servers[0].data.Prefix("deleted/"))
+	first := servers[0].lastingData()
 	for _, s := range servers {
-		isEqual := maps.Equal(first, maps.Collect(s.data.Prefix("k"))) && maps.Equal(receipts, maps.Collect(s.data.Prefix("deleted/")))
+		isEqual := maps.Equal(first, s.lastingData())
 		if !isEqual || len(s.livePeers()) != len(servers)-1 || !s.node.Status().Clean {
 			return s
 		}
 	}
 	return nil
+}
+
+// lastingData returns the keys of s that do not expire during a run.
+func (s *server) lastingData() map[string]string {
+	data := map[string]string{}
+	for _, prefix := range []string{"k", receiptOf(""), rowPrefix} {
+		maps.Insert(data, s.data.Prefix(prefix))
+	}
+	return data
 }
 
 // endOutage checks the data once all servers agree, and then treats them as one island.
@@ -284,10 +299,8 @@ func (o *outcomes) endOutage() {
 	for _, s := range servers {
 		s.island = o.main
 		s.agreed = true
-		s.machine.isMember = true
 	}
 	for _, e := range o.entries {
-		e.writer = o.main
 		e.isSettled = true
 	}
 	clear(o.disks)
@@ -303,7 +316,7 @@ func (o *outcomes) checkEntry(s *server, key string) {
 		return
 	}
 
-	if s.shows(key) && s.shows(receiptOf(key)) && !e.mayReturn {
+	if s.shows(key) && s.shows(receiptOf(key)) {
 		o.failf(lostDelete, "%s is back (unseen by the deleter, on the island of %s: %t)", key, e.deleter.founder, e.wasUnseen)
 	}
 }

@@ -3,6 +3,7 @@
 package random
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"time"
@@ -27,6 +28,7 @@ var ordinaryScripts = []struct {
 	{"dead member on each side", setup{size: 4, hasService: true}, playDeadMembers},
 	{"both sides collect", setup{size: 16, hasService: true}, playMerge},
 	{"dead voter after both collect", setup{size: 3, hasService: true}, playBlockedMerge},
+	{"server leaves for weeks", setup{size: 3, stored: true}, playWeeksAway},
 }
 
 // playRollout returns a script that tries to replace all servers with a bad release. The data must
@@ -164,6 +166,19 @@ func playBlockedMerge(op *operator) {
 	op.recover()
 }
 
+// A server leaves, restarts alone, and returns after weeks.
+func playWeeksAway(op *operator) {
+	op.beginAbsence()
+	op.changeRows(func() {
+		op.leaveAndRestartAway(op.servers[2])
+		op.fillMargin()
+		op.wait(30 * time.Second)
+	})
+	op.shutDown(maxShutdown)
+	op.idle(minIdle)
+	op.endAbsence()
+}
+
 const blockedWarning = "Confirm and Await must wait"
 
 // mergeWithout crashes servers for good, and then ends the partition.
@@ -179,20 +194,12 @@ func (op *operator) mergeWithout(dead ...*server) {
 }
 
 // confirmAndAwait makes a write, waits until a majority has it, and waits for it on the reader.
-func (op *operator) confirmAndAwait(writer, reader *server) (err error) {
+func (op *operator) confirmAndAwait(writer, reader *server) error {
 	op.client.set(writer, op.client.newKey("k"))
 	token := writer.node.Token()
-
-	isDone := false
-	op.background(func() func() {
-		result := errors.Join(confirm(writer, gossip.Majority), await(reader, token))
-		return func() {
-			err = result
-			isDone = true
-		}
+	return op.call(2*callTimeout, func(context.Context) error {
+		return errors.Join(confirm(writer, gossip.Majority), await(reader, token))
 	})
-	op.waitUntil(3*callTimeout, func() bool { return isDone })
-	return err
 }
 
 // namesRemedy reports whether each line of a text names a server and Retire.
