@@ -36,12 +36,17 @@ type testServer struct {
 
 func startTestServer(t *testing.T) *testServer {
 	t.Helper()
+	return startNamedServer(t, "server")
+}
+
+func startNamedServer(t *testing.T, name string) *testServer {
+	t.Helper()
 	s := &testServer{
 		refused: make(chan struct{}, 100),
 		ended:   make(chan struct{}, 100),
 		conns:   make(chan net.Conn, 100),
 	}
-	s.node, s.readings = startNode(t, startServer, t.TempDir(), "server")
+	s.node, s.readings = startNode(t, startServer, t.TempDir(), name)
 
 	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.down.Load() {
@@ -250,6 +255,24 @@ func TestDeviceLeavesSilentServer(t *testing.T) {
 			t.Errorf("got %v, want ErrSilent", err)
 		}
 	})
+}
+
+// A device that has another server's data gives up, instead of retrying.
+func TestUnrelatedServer(t *testing.T) {
+	ctx := testContext(t)
+	visit := func(name string, s *testServer) *gossip.Node {
+		node, readings := startNode(t, startDevice, t.TempDir(), name)
+		must(t, runDevice(ctx, node, s.url, func() error { return readings.Set(ctx, name, 1) }))
+		return node
+	}
+	tablet := visit("tablet", startNamedServer(t, "north"))
+	south := startNamedServer(t, "south")
+	visit("phone", south)
+
+	retry := func(err error) { t.Fatalf("the device retries after %v", err) }
+	if err := syncWithRetry(ctx, tablet, south.url, gossip.SyncConfig{}, retry); !errors.Is(err, gossip.ErrUnrelated) {
+		t.Errorf("got %v, want ErrUnrelated", err)
+	}
 }
 
 // A slowConn reads 10 KB per second.

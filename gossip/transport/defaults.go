@@ -68,6 +68,12 @@ func (Defaults) AwaitsHolder() bool { return false }
 // Join returns an error that wraps [errors.ErrUnsupported].
 func (Defaults) Join(context.Context, ...string) (int, error) { return 0, unsupported("joining") }
 
+// SetGuard does nothing, so the node merges with every member that the transport lists.
+func (Defaults) SetGuard(Guard) {}
+
+// CheckMembers returns nil.
+func (Defaults) CheckMembers(context.Context) error { return nil }
+
 // SetZone returns an error that wraps [errors.ErrUnsupported], so a node with a zone fails to
 // start.
 func (Defaults) SetZone(string) error { return unsupported("zones") }

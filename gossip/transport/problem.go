@@ -51,6 +51,10 @@ const ProblemLimit ProblemKind = "limit"
 // further spaces or replicas. The node reports it, not the transport.
 const ProblemIncomplete ProblemKind = "incomplete"
 
+// ProblemUnrelated means that the node and another one have recently refused to merge, because
+// they have the data of unrelated clusters. The node reports it, not the transport.
+const ProblemUnrelated ProblemKind = "unrelated"
+
 // SeedFailure describes a failed attempt to join a cluster through a seed.
 type SeedFailure struct {
 	// Seed is the seed as it was configured, or "Config.Discover" for the results of that function.
@@ -60,7 +64,7 @@ type SeedFailure struct {
 	// Cause is a human-readable reason. Its wording may change.
 	Cause string
 	// Foreign reports that a node answered, but that the cluster names, keys, or certificates of
-	// the two nodes are incompatible.
+	// the two nodes are incompatible, or that their clusters are unrelated; see [ErrUnrelated].
 	Foreign bool
 }
 

@@ -27,6 +27,7 @@ func TestPlainMemberlist(t *testing.T) {
 			t.Parallel()
 			cfg := realConfig("a")
 			cfg.Key = []byte(tt.key)
+			cfg.Guard = refusingGuard{} // memberlist must skip the claim
 			a := start(t, cfg)
 			c := memberlist.DefaultLocalConfig()
 			c.Name, c.Label, c.SecretKey = "b", "scuttlebutt", []byte(tt.key)

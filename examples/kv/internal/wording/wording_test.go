@@ -34,7 +34,7 @@ var unreachable = map[string][]string{
 	"the daemon does not use the feature": {
 		"Config.Discover", "Config.IsCut", "Config.MayWrite", "Config.Sign", "Config.SignedFrom", "Config.Verify",
 		"Config.Admit", "Config.Node", "Config.Stored", "HostConfig.MaxGroups", "HostConfig.Metrics", "SyncConfig.WriteOnly", "call Sync",
-		"call Host",
+		"call Host", "SyncConfig.Client",
 	},
 	"the value is fixed and valid": {
 		"Config.MaxDatagram", "Config.MaxUpdate", "Config.Metrics", "Config.Rand", "Config.State", "MaxBatch", "MaxDatagram",

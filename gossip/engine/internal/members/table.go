@@ -44,6 +44,17 @@ type tableSlot struct {
 // Len returns the number of records.
 func (t *Table) Len() int { return len(t.slots) }
 
+// Names iterates over the names that have a record, in order.
+func (t *Table) Names() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, s := range t.slots {
+			if !yield(s.name) {
+				return
+			}
+		}
+	}
+}
+
 // Sum returns a hash of all records, which is 0 if there are none.
 func (t *Table) Sum() uint64 { return t.sum }
 

@@ -3,6 +3,7 @@ package mlwire
 import (
 	"encoding/hex"
 	"math"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -17,6 +18,9 @@ const (
 	// CertifiedName stands for any process that has a certificate.
 	CertifiedName = "\x00certified"
 
+	// MergeName stands for any process, and marks an exchange that merges clusters on purpose.
+	MergeName = "\x00merge"
+
 	incarnationPrefix = "\x00process " // followed by the incarnation in hex
 )
 
@@ -27,6 +31,9 @@ func JoinTarget(c meta.Contact) string {
 	}
 	return ProcessName(c.Incarnation) + "/" + c.Addr.String()
 }
+
+// MergeTarget is like [JoinTarget], for an exchange with [MergeName].
+func MergeTarget(a netip.AddrPort) string { return MergeName + "/" + a.String() }
 
 // ProcessName returns a name that stands for one process, which need not be a member.
 func ProcessName(incarnation []byte) string {
