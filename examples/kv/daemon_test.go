@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -55,19 +57,52 @@ func serveDaemon(t *testing.T, flags ...string) (addr string, log *proctest.Buff
 
 func TestAllowHost(t *testing.T) {
 	t.Parallel()
-	open, _ := serveDaemon(t)
-	strict, _ := serveDaemon(t, "-allow-host", "kv.invalid")
-	for host, allowed := range map[string]bool{
-		"kv.invalid": true, "KV.invalid.:8080": true, "localhost:1": true, "127.0.0.2": true, "[::1]": true, "[::1]:80": true,
-		"other.invalid": false, "kv.invalid.other.invalid": false, "sub.kv.invalid:80": false, "127.0.0.1.invalid": false,
+	file := filepath.Join(t.TempDir(), "access")
+	kvtest.WriteFile(t, file, "write token change\n")
+	always := []string{"localhost:1", "127.0.0.2", "[::1]", "[::1]:80"}
+	listed := []string{"kv.invalid", "KV.invalid.:8080"}
+	others := []string{"other.invalid", "kv.invalid.other.invalid", "sub.kv.invalid:80", "127.0.0.1.invalid"}
+	all := slices.Concat(always, listed, others)
+	for _, tt := range []struct{ flags, allowed []string }{
+		{nil, always},
+		{[]string{"-allow-host", "kv.invalid"}, slices.Concat(always, listed)},
+		{[]string{"-allow-host", "kv.invalid", "-access", "anyone"}, slices.Concat(always, listed)},
+		{[]string{"-access", "anyone"}, all},
+		{[]string{"-access", file}, all},
 	} {
-		for _, request := range []string{"GET /v1/kv", "GET /", "PUT /v1/kv/k"} {
-			method, path, _ := strings.Cut(request, " ")
-			if got, _, _ := kvtest.Do(t, method, "http://"+strict+path, nil, "Host", host); allowed && got/100 != 2 || !allowed && got != 403 {
-				t.Errorf("%s for %s = %d, want allowed = %t", request, host, got, allowed)
+		addr, _ := serveDaemon(t, tt.flags...)
+		for _, host := range all {
+			allowed := slices.Contains(tt.allowed, host)
+			for _, request := range []string{"GET /v1/kv", "GET /", "PUT /v1/kv/k"} {
+				method, path, _ := strings.Cut(request, " ")
+				got, _, _ := kvtest.Do(t, method, "http://"+addr+path, nil, "Host", host, "Authorization", "Bearer change")
+				if allowed && got/100 != 2 || !allowed && got != 403 {
+					t.Errorf("kv %q: %s for %s = %d, want allowed = %t", tt.flags, request, host, got, allowed)
+				}
 			}
-			if got, _, _ := kvtest.Do(t, method, "http://"+open+path, nil, "Host", host); got/100 != 2 {
-				t.Errorf("%s for %s without -allow-host = %d, want success", request, host, got)
+		}
+	}
+}
+
+// An access file named anyone must not turn into an open API.
+func TestAccessFileNamedAnyone(t *testing.T) {
+	t.Chdir(t.TempDir())
+	kvtest.WriteFile(t, "anyone", "read token look\n")
+	if _, err := parseFlags([]string{"-access", "anyone"}); !kvtest.ErrorHas(err, "./anyone") {
+		t.Errorf("got %v, want an error that suggests ./anyone", err)
+	}
+}
+
+// The daemon exits before it opens its gossip port.
+func TestReachableGossipNeedsKey(t *testing.T) {
+	for _, flags := range [][]string{{"-advertise", "192.0.2.1:7946"}, {"-advertise", "192.0.2.1:7946", "-key", ""}} {
+		ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout) // in case it does start
+		var stderr bytes.Buffer
+		code := run(ctx, append(flags, "-name", "a", "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0"), io.Discard, &stderr)
+		cancel()
+		for _, want := range []string{"-key-file", "openssl rand", "-key plain"} {
+			if code != exitInvalid || !strings.Contains(stderr.String(), want) {
+				t.Errorf("kv %q = %d, %q; want 2 and %q", flags, code, &stderr, want)
 			}
 		}
 	}
@@ -97,7 +132,7 @@ func TestWarnIfExposed(t *testing.T) {
 	}{
 		{options{bind: "127.0.0.1:1", http: "localhost:1"}, nil},
 		{options{bind: "[::1]:1", http: "127.0.0.1:1"}, nil},
-		{options{bind: ":1", http: "0.0.0.0:1"}, []string{"set -key-file", "set -access"}},
+		{options{bind: ":1", http: "0.0.0.0:1", keys: [][]byte{nil}, anyone: true}, []string{"set -key-file", "an -access file"}},
 		{options{bind: "10.0.0.1:1", http: "kv.example:1", keys: [][]byte{{1}}, access: "f"}, []string{"tokens and values are sent unencrypted"}},
 		{options{bind: ":1", http: "localhost:1", keys: [][]byte{{1}, nil}}, []string{"can join"}},
 		{options{bind: ":1", http: ":1", tls: certs, access: "f"}, nil},

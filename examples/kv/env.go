@@ -49,6 +49,8 @@ func commentedVariables(env flagutil.Env) (warnings []string) {
 // or begins with kv-, such as KV_PORT, KV_SERVICE_HOST, and KV_PEERS_PORT_7946_UDP_ADDR.
 var serviceVariable = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT(_[0-9]+_.+)?)$`)
 
+var variableName = regexp.MustCompile(`^\w+`)
+
 // unknownVariables returns a warning for each KV_ variable that may be misspelled. The warnings never
 // show a value, which may be a secret.
 func unknownVariables(fs *flag.FlagSet) (warnings []string) {
@@ -59,7 +61,8 @@ func unknownVariables(fs *flag.FlagSet) (warnings []string) {
 	for _, entry := range os.Environ() {
 		name, _, _ := strings.Cut(entry, "=")
 		if strings.HasPrefix(name, flagutil.EnvPrefix) && !known[name] && !serviceVariable.MatchString(name) {
-			warnings = append(warnings, "ignoring the environment variable "+name+", which matches no flag")
+			shown := variableName.FindString(name) // in "KV_KEY: a2V5==", the name includes the key
+			warnings = append(warnings, "ignoring the environment variable "+shown+", which matches no flag")
 		}
 	}
 	return warnings

@@ -77,7 +77,7 @@ func TestErrorsNameVariables(t *testing.T) {
 		code      int
 		want      string
 	}{
-		{"KV_MAX_KEYS=many", "", 2, `KV_MAX_KEYS: invalid value "many"`},
+		{"KV_MAX_KEYS=many", "", 2, "KV_MAX_KEYS: invalid value"},
 		{"KV_MAX_KEYS=-1", "", 2, "KV_MAX_KEYS: want 0 or more"},
 		{"KV_PPROF=yes", "", 2, "KV_PPROF: want true or false"},
 		{"KV_SYNC=never", "", 2, "KV_SYNC: needs -data"},
@@ -88,7 +88,7 @@ func TestErrorsNameVariables(t *testing.T) {
 		{"KV_LOG_FORMAT=json KV_DETECTOR=x", "", 2, `"level":"ERROR","msg":"exiting","error":"KV_DETECTOR: want`},
 		{"KV_HTTP=" + busy, "-bind 127.0.0.1:0", 1, "KV_HTTP: listen"},
 		{"KV_BIND=" + busy, "-http 127.0.0.1:0 -log-level error", 1, "KV_BIND: listen"},
-		{"KV_TIMEOUT=5", "get k", 2, `KV_TIMEOUT: invalid value "5"`},
+		{"KV_TIMEOUT=5", "get k", 2, "KV_TIMEOUT: invalid value: want a duration"},
 		{"KV_TIMEOUT=0s", "get k", 2, "KV_TIMEOUT: want more than 0"},
 	} {
 		t.Run(tt.env, func(t *testing.T) {

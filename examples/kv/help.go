@@ -18,8 +18,9 @@ usage: kv [flags]                       run a daemon
 Every daemon in a cluster holds all keys in memory and accepts writes, which
 gossip replicates to the others. With -data, a daemon also stores the keys on
 disk, so they survive a restart. Without -data, killing a daemon loses the writes
-that have not reached another daemon yet. By default, anyone who can reach the
-HTTP port can read and write all keys. Use -access to restrict that.
+that have not reached another daemon yet. By default, a daemon listens only on
+loopback, where every local program can read and write all keys. Another -bind
+needs -key-file, -key, or -tls-ca, and another -http needs -access.
 
 Flags may also come before COMMAND. Times take the units ms, s, m, h, and d. A
 repeated -join or -allow-host adds to the list; for any other flag, the last value

@@ -30,7 +30,7 @@ func TestHelp(t *testing.T) {
 			t.Errorf("help does not list -%s", flag)
 		}
 	}
-	for text, want := range map[string]bool{"no access control": false, "examples/kv/API.md": true, "\n  get KEY ": true, "Use -access to restrict that": true, "subjectAltName must have the host": true} {
+	for text, want := range map[string]bool{"no access control": false, "examples/kv/API.md": true, "\n  get KEY ": true, "another -http needs -access": true, "subjectAltName must have the host": true} {
 		if strings.Contains(stdout.String(), text) != want {
 			t.Errorf("help has %q: %t, want %t", text, !want, want)
 		}
@@ -47,7 +47,7 @@ func TestHelpAndVersionCommands(t *testing.T) {
 			t.Errorf("kv %s = %d, %.80q, %q; want the output of kv %s", command, code, got, stderr, same)
 		}
 	}
-	for command, want := range map[string]string{"help lits": `unknown command "lits"`, "help get put": "at most one", "version 2": `unexpected argument at position 1`} {
+	for command, want := range map[string]string{"help lits": "unknown command", "help get put": "at most one", "version 2": "want no arguments"} {
 		if stdout, stderr, code := runHere(t, strings.Fields(command)...); code != 2 || stdout != "" || !strings.Contains(stderr, want) {
 			t.Errorf("kv %s = %d, %q, %q; want 2 and %q", command, code, stdout, stderr, want)
 		}

@@ -9,7 +9,6 @@ import (
 	"runtime"
 	"runtime/debug"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/cmdline"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
@@ -40,12 +39,19 @@ const versionUsage = "usage: kv version [flags]\n\nPrint the version of this pro
 func runVersion(args []string, stdout, stderr io.Writer) int {
 	fs := flag.NewFlagSet("kv", flag.ContinueOnError)
 	asJSON := fs.Bool("json", false, "print JSON")
-	err := cmdline.Parse(fs, args, versionUsage, stdout)
+	fs.SetOutput(io.Discard)
+	err := flagutil.Parse(fs, args)
+	if err == nil && fs.NArg() > 0 {
+		err = fmt.Errorf("want no arguments, got %d", fs.NArg())
+	}
 	if err == nil {
 		_, err = flagutil.ReadEnv(fs)
 	}
 	switch {
 	case errors.Is(err, flag.ErrHelp):
+		io.WriteString(stdout, versionUsage)
+		fs.SetOutput(stdout)
+		fs.PrintDefaults()
 		return 0
 	case err != nil:
 		fmt.Fprintf(stderr, "kv version: %v (see kv version -help)\n", err)

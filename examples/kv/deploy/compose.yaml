@@ -24,6 +24,8 @@ x-environment: &environment
   KV_JOIN: kv-a,kv-b,kv-c
   KV_KEY_FILE: /etc/kv/gossip.key
   KV_ACCESS: /etc/kv/access
+  # Without a value, Compose passes on the variable of your shell, if it is set.
+  KV_RESTORE:
 
 # Mount the directory. A mounted file would keep its old contents when an editor replaces it.
 x-secrets: &secrets /srv/kv/secrets:/etc/kv:ro

@@ -180,7 +180,7 @@ func TestExitStatuses(t *testing.T) {
 		{[]string{"put", "k", "v", "w"}, 2, "want KEY [VALUE], got 3 arguments"},
 		{[]string{"members", "a"}, 2, "want none, got 1"},
 		{[]string{"put", "k", "-5"}, 2, "-5; put -- before it"},
-		{[]string{"get", "k", "-http", "8080"}, 2, `"8080" is not host:port`},
+		{[]string{"get", "k", "-http", "8080"}, 2, "is not host:port"},
 		{[]string{"get", "k", "-http", ""}, 2, "-http"},
 		{[]string{"get", "k", "-timeout", "0s"}, 2, "-timeout: want more than 0"},
 		{[]string{"get", ""}, 2, "bytes long, got 0"},

@@ -15,8 +15,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 )
 
-// A daemon of another cluster starts from a backup. It rejects a truncated backup, and a second
-// restore.
+// A daemon of another cluster starts from a backup. It rejects a truncated backup, restarts
+// with the same flags, and rejects an unrelated backup.
 func TestBackupAndRestore(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a", "-data", t.TempDir())
@@ -46,6 +46,13 @@ func TestBackupAndRestore(t *testing.T) {
 		t.Error(err)
 	}
 	b.kill()
+	b = startDaemon(t, "b", args...)
+	if err := b.checkKeys("k", want); err != nil {
+		t.Error("after a restart:", err)
+	}
+	b.kill()
+	unrelated, _ := kvtest.NewBackup(t)
+	kvtest.WriteFile(t, file, string(unrelated))
 	refused("omit -restore")
 }
 
@@ -96,4 +103,28 @@ func TestImport(t *testing.T) {
 	if out, err := exec.Command(binary(t), "import", file, "-http", b.http).CombinedOutput(); err == nil || !strings.Contains(string(out), "the backup is incomplete") {
 		t.Errorf("kv import of a truncated backup: %v, %q; want an error", err, out)
 	}
+}
+
+// After a recovery with -restore, a volume that has survived brings back its writes and deletes,
+// although its daemon has the same flag.
+func TestRestoreKeepsSurvivingWrites(t *testing.T) {
+	t.Parallel()
+	survivor, file := t.TempDir(), filepath.Join(t.TempDir(), "backup")
+	a := startDaemon(t, "a", "-data", t.TempDir())
+	b := startDaemon(t, "b", "-data", survivor, "-join", a.gossip)
+	a.put("limit", "100")
+	a.put("token", "valid")
+	a.mustRun("backup", file)
+	a.mustRun("put", "-confirm", "2", "limit", "250")
+	a.mustRun("delete", "-confirm", "2", "token")
+	b.put("flushed", "yes") // this stores the earlier changes too
+	a.kill()
+	b.kill()
+
+	a = startDaemon(t, "a", "-data", t.TempDir(), "-restore", file)
+	a.mustRun("backup", file)
+	b = startDaemon(t, "b", "-data", survivor, "-restore", file, "-join", a.gossip)
+	want := map[string]string{"limit": "250", "flushed": "yes"}
+	eventuallyAll(t, "the newer state wins", []*process{a, b}, func(p *process) error { return p.checkKeys("", want) })
+	b.mustRun("backup", file)
 }

@@ -46,7 +46,7 @@ func TestStartupErrors(t *testing.T) {
 		{"name taken", append(free, "-name", "a", "-join", a.gossip, "-log-level", "error+1"), 4, "-name: another live node"},
 		{"unknown flag", []string{"-nonsense"}, 2, "nonsense"},
 		{"short key", []string{"-key", "00"}, 2, "-key"},
-		{"no key file", append(free, "-key-file", "/nowhere"), 1, "-key-file: open /nowhere"},
+		{"no key file", append(free, "-key-file", "/nowhere"), 1, "-key-file: stat the given file: no such file"},
 		{"bad address", []string{"-bind", "nowhere"}, 2, "-bind"},
 	}
 	for _, tt := range tests {

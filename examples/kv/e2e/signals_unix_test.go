@@ -42,7 +42,7 @@ func TestSignals(t *testing.T) {
 
 	// A request that never finishes delays the shutdown, but does not prevent it.
 	conn := kvtest.Dial(t, a.http)
-	fmt.Fprint(conn, "PUT /v1/kv/slow HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\nabc")
+	fmt.Fprint(conn, "PUT /v1/kv/slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n\r\nabc")
 	a.mustDo("GET", "/healthz", nil)
 	code, took := a.terminate(syscall.SIGTERM)
 	if code != 0 {
@@ -61,7 +61,7 @@ func TestSignalEndsStreams(t *testing.T) {
 		a.put(fmt.Sprint("big", i), value)
 	}
 	stuck := kvtest.Dial(t, a.http)
-	fmt.Fprint(stuck, "GET /v1/watch HTTP/1.1\r\nHost: a\r\n\r\n")
+	fmt.Fprint(stuck, "GET /v1/watch HTTP/1.1\r\nHost: localhost\r\n\r\n")
 	if _, err := stuck.Read(make([]byte, 100)); err != nil { // the only read
 		t.Fatal(err)
 	}

@@ -93,7 +93,7 @@ func TestCommandsOnTerminal(t *testing.T) {
 		"members": `\u202e`, "members -json": `\u202e`, "status": `\u202e`, "status -json": `\u202e`,
 		"explain k": `\u202e`, "explain k -json": `\u202e`, "watch": `\u202e`, "watch -json": `\u202e`,
 		"list": `\u202e`, "list -values": `\u202e`, "list -json": `\u202e`, "retire -json " + bad: `\u202e`,
-		"import " + bad: `\u202e`, "backup -": "standard output is a terminal",
+		"import " + t.TempDir() + "/" + bad: `\u202e`, "backup -": "standard output is a terminal",
 	} {
 		cmd := kvCommand(t, "", append([]string{"-http", server.URL}, strings.Fields(args)...)...)
 		cmd.Stdout, cmd.Stderr = program, program

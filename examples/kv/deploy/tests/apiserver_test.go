@@ -168,8 +168,8 @@ func TestAPIServer(t *testing.T) {
 		c.write(t, "gossip.key", gossipKey)
 		access := c.write(t, "access", "read token "+readToken+"\nwrite token "+writeToken+" # operators\n")
 		c.mustRun(t, "kubectl create secret generic kv --from-file=gossip.key --from-file=access")
-		start := func() *proctest.Process {
-			p := proctest.Start(t, "kv", c.host.Enter(program(), "-access", access, "-data", t.TempDir()))
+		start := func(flags ...string) *proctest.Process {
+			p := proctest.Start(t, "kv", c.host.Enter(append([]string{program(), "-access", access, "-data", t.TempDir()}, flags...)...))
 			p.AwaitLine("ready:")
 			return p
 		}
@@ -181,8 +181,14 @@ func TestAPIServer(t *testing.T) {
 		c.mustRun(t, backup)
 		lost.Kill()
 
-		start()
-		c.mustRun(t, login+"\n"+manualScript(t, "kv import"))
+		manifest, err := os.ReadFile("../kubernetes.yaml")
+		must(t, err)
+		_, err = c.apply(t, string(manifest))
+		must(t, err)
+		must(t, copyPath("../restore.yaml", filepath.Join(c.dir, "examples/kv/deploy/restore.yaml")))
+		patch, _, _ := strings.Cut(manualScript(t, "--patch-file"), "\n")
+		c.mustRun(t, patch+" --warnings-as-errors")
+		start("-restore", filepath.Join(c.dir, "kv.backup"))
 		if got := c.mustRun(t, login+"\nkv export"); !strings.Contains(got, `"text":"hello","expires":`) {
 			t.Errorf("the restored keys are %q, want greeting with its value and expiry", got)
 		}

@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 )
 
 // A composeService is the part of a service in compose.yaml that the tests use.
@@ -37,6 +38,29 @@ func installCompose(t *testing.T, h *host, service composeService) {
 	h.writeFile("/etc/kv/gossip.key", gossipKey)
 	h.writeFile("/etc/kv/access", accessRules)
 	h.port = "8080"
+}
+
+// The manual's recovery brings back the backup's keys, and the setting can stay.
+func TestComposeRestore(t *testing.T) {
+	t.Parallel()
+	backup, _ := kvtest.NewBackup(t)
+	services := readCompose(t)
+	hosts := newHosts(t, slices.Sorted(maps.Keys(services))...)
+	publish(hosts, func(h *host) string { return services[h.name].Container })
+	for _, h := range hosts {
+		if _, ok := services[h.name].Environment["KV_RESTORE"]; !ok {
+			t.Errorf("%s does not pass on KV_RESTORE", h.name)
+		}
+		installCompose(t, h, services[h.name])
+		h.writeFile("/etc/kv/kv.backup", string(backup))
+		h.env["KV_RESTORE"] = "/etc/kv/kv.backup"
+	}
+
+	for _, d := range checkCluster(t, hosts, "/data", "/readyz") {
+		if status, body := d.send("GET", "/v1/kv/k", readToken, ""); body != "saved" {
+			t.Errorf("after a restart: got %d %q, want the restored value", status, body)
+		}
+	}
 }
 
 // The daemons of the Compose file form a protected cluster, and their health check passes only

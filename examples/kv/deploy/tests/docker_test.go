@@ -197,12 +197,32 @@ func TestDockerfile(t *testing.T) {
 	for _, h := range hosts {
 		installImage(t, h)
 		h.env["KV_JOIN"] = "a,b"
+		h.env["KV_KEY_FILE"] = "/etc/kv/gossip.key"
+		h.env["KV_ACCESS"] = "/etc/kv/access"
+		h.writeFile("/etc/kv/gossip.key", gossipKey)
+		h.writeFile("/etc/kv/access", accessRules)
 		h.port = strings.TrimSuffix(ports[len(ports)-1], "/tcp")
 	}
 	daemons := checkCluster(t, hosts, argsOf(t, "VOLUME")[0], "/readyz")
+	checkProtected(t, daemons[0])
 	checkGossipPort(t, hosts[0], daemons[0], ports)
 	checkCommands(t, hosts[0])
 	checkGracePeriod(t, hosts[0], 10*time.Second)
+}
+
+// The image listens on all interfaces, so it does not start without secrets.
+func TestDockerfileNeedsSecrets(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, "a")[0]
+	installImage(t, h)
+	for _, tt := range []struct{ access, want string }{{"", "-access is required"}, {"anyone", "-key plain"}} {
+		h.env["KV_ACCESS"] = tt.access
+		cmd := h.command(h.args...)
+		out, _ := cmd.CombinedOutput()
+		if code := cmd.ProcessState.ExitCode(); code != 2 || !strings.Contains(string(out), tt.want) {
+			t.Errorf("KV_ACCESS=%s: got status %d and %q, want 2 and %q", tt.access, code, out, tt.want)
+		}
+	}
 }
 
 // Unless the image declares its stop signal, SIGHUP cancels Docker's next restart of a container.

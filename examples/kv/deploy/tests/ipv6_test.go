@@ -18,7 +18,7 @@ func TestIPv6OnlyHosts(t *testing.T) {
 		must(t, proctest.Run(h.Enter("ip", "address", "add", h.ip+"/64", "dev", "eth0", "nodad")))
 	}
 	start := func(h *host, flags ...string) *proctest.Process {
-		p := proctest.Start(t, h.name, h.Enter(append([]string{program(), "-http", "127.0.0.1:8080"}, flags...)...))
+		p := proctest.Start(t, h.name, h.Enter(append([]string{program(), "-http", "127.0.0.1:8080", "-key", gossipKey}, flags...)...))
 		p.AwaitLine("serving name=")
 		return p
 	}

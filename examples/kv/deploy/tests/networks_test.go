@@ -22,7 +22,7 @@ func (h *host) runIP(commands ...string) {
 func (h *host) daemonWithoutDNS(flags ...string) *exec.Cmd {
 	h.writeFile("resolv.conf", "nameserver 127.0.0.1\n")
 	const script = `mount --bind "$0" /etc/resolv.conf && exec "$@"`
-	args := []string{"unshare", "-m", "sh", "-c", script, filepath.Join(h.root, "resolv.conf"), program()}
+	args := []string{"unshare", "-m", "sh", "-c", script, filepath.Join(h.root, "resolv.conf"), program(), "-key", gossipKey}
 	return h.Enter(append(args, flags...)...)
 }
 

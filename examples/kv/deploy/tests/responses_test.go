@@ -100,6 +100,10 @@ func checkKeys(c *contract, d *daemon) {
 		{request: "GET /v1/kv?after=a&limit=1", want: 200},
 		{request: "GET /v1/kv?prefix=b&keys-only", want: 200},
 		{request: "GET /v1/kv?limit=10001", want: 400},
+		{request: "PUT /v1/kv/z%FF", want: 204},
+		{request: "GET /v1/kv?prefix=z", want: 406},
+		{request: "GET /v1/watch?prefix=z&state-end", want: 200},
+		{request: "DELETE /v1/kv/z%FF", want: 204},
 
 		{request: "GET /v1/export?after=a", want: 200},
 		{request: "GET /v1/export?prefix=a&prefix=b", want: 400},

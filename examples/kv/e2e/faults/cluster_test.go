@@ -148,6 +148,7 @@ func (c *cluster) start(host int, name string) {
 	d.url = "http://" + http
 	cmd := c.network.hosts[host].Enter(c.kv, "-name", name, "-data", filepath.Join(c.dir, name),
 		"-bind", seeds[host], "-join", strings.Join(seeds, ","), "-http", http,
+		"-key", "plain", "-access", "anyone",
 		"-remove-after", "1s", "-report-interval", "100ms")
 	d.child = proctest.Start(c.t, d.String(), cmd)
 	c.t.Cleanup(c.logStatuses) // runs before any daemon is killed

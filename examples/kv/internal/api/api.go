@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+	"unicode/utf8"
 )
 
 // Limits on requests.
@@ -74,11 +75,24 @@ var ErrNoSuchKey = errors.New("no such key")
 // Change is the data of a set or delete event in a watch. Node and Time are empty if the change
 // is due to an expiry or a repair.
 type Change struct {
-	Key   string `json:"key"`
-	Value []byte `json:"value,omitzero"` // absent for a delete
-	Node  string `json:"node,omitempty"` // name of the daemon that made the write
-	Time  string `json:"time,omitempty"` // time of the write, in RFC 3339
+	Key       string `json:"key,omitempty"`
+	KeyBase64 []byte `json:"key_base64,omitempty"` // see SplitKey
+	Value     []byte `json:"value,omitzero"`       // absent for a delete
+	Node      string `json:"node,omitempty"`       // name of the daemon that made the write
+	Time      string `json:"time,omitempty"`       // time of the write, in RFC 3339
 }
+
+// SplitKey returns the JSON fields "key" and "key_base64" for a key. The second takes the place of
+// the first if the key is not valid UTF-8, which a JSON string cannot hold.
+func SplitKey(key string) (text string, binary []byte) {
+	if utf8.ValidString(key) {
+		return key, nil
+	}
+	return "", []byte(key)
+}
+
+// StatusBinaryKey is the status of a listing that would include a key that is not valid UTF-8.
+const StatusBinaryKey = http.StatusNotAcceptable
 
 // Joined is the response to a request to join.
 type Joined struct {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyio"
 )
 
@@ -26,7 +27,7 @@ func (c *caller) importFile(ctx context.Context) error {
 	if c.args[0] != "-" {
 		file, err := os.Open(c.args[0])
 		if err != nil {
-			return err
+			return flagutil.WithoutPath(err)
 		}
 		defer file.Close()
 		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
@@ -93,10 +94,10 @@ func (c *caller) importAll(ctx context.Context, source *importSource, out *batch
 	// Only a node that has caught up lists keys. Any other node could give the imported values
 	// timestamps older than the writes that they should override, or be outside the cluster.
 	body, header, err := c.fetch(ctx, shortListing)
-	if err != nil {
-		return err
+	if err == nil {
+		_, err = c.listedKeys(ctx, header, body)
 	}
-	if err := c.readListing(ctx, header, body, func(entryJSON) error { return nil }); err != nil {
+	if err != nil && statusOf(err) != api.StatusBinaryKey {
 		return err
 	}
 

@@ -21,11 +21,11 @@ func (c *caller) join(ctx context.Context) error {
 	for i, text := range addrs {
 		switch a, err := parse.Seed(text); {
 		case err != nil:
-			return usageError(err.Error())
+			return usageError(fmt.Sprintf("address %d: %v", i+1, err))
 		case a.Scheme == parse.SRV:
 			addrs[i] = "srv://" + a.Host
 		case a.Scheme != "":
-			return usageError(fmt.Sprintf("%q is a URL, but gossip does not use HTTP; use the host:port of that node's -bind", text))
+			return usageError(fmt.Sprintf("address %d is a URL, but gossip does not use HTTP; use the host:port of that node's -bind", i+1))
 		}
 	}
 	var joined api.Joined

@@ -19,10 +19,42 @@ import (
 // maxEmptyBackup is the size above which a backup is assumed to have keys, without loading it.
 const maxEmptyBackup = 4 << 20
 
-// checkNoLoss fails if the file next, which is about to replace the file name, lacks keys only
-// because the daemon has not found its cluster. The first seed founds an empty one if it has lost
-// its data while the others are stopped, and its backups and exports then pass all other checks.
+// checkNoLoss fails if replacing the file name with the file next would lose data that the daemon
+// has never had, as after a restart on an empty volume.
 func (c *caller) checkNoLoss(ctx context.Context, name, next string) error {
+	fresh, err := historyOf(next)
+	if err != nil { // it is an export
+		return c.checkNotEmptied(ctx, name, next)
+	}
+
+	saved, err := historyOf(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case errors.Is(err, gossip.ErrDamaged):
+		return c.checkNotEmptied(ctx, name, next)
+	case err != nil:
+		return fmt.Errorf("keeping %s, because it cannot be compared with the new backup: %w", name, err)
+	case !fresh.Covers(saved):
+		return fmt.Errorf("keeping %s, because it has writes that %s lacks: that daemon has lost data, is behind, or is in another cluster; "+
+			"use another daemon, recover with -restore, or name a new file", name, c.addr)
+	}
+	return ctx.Err()
+}
+
+// historyOf returns the history of the named backup, or gossip.ErrDamaged for any other file.
+func historyOf(name string) (gossip.History, error) {
+	file, err := os.Open(name)
+	if err != nil {
+		return gossip.History{}, err
+	}
+	defer file.Close()
+	return gossip.BackupHistory(file)
+}
+
+// checkNotEmptied is checkNoLoss for files without a history, such as exports. It fails if next
+// has no keys only because the daemon has never had any, or has not found its cluster.
+func (c *caller) checkNotEmptied(ctx context.Context, name, next string) error {
 	if !mayHaveKeys(ctx, name) || mayHaveKeys(ctx, next) {
 		return ctx.Err() // an interrupted load proves nothing
 	}
@@ -39,6 +71,10 @@ func (c *caller) checkNoLoss(ctx context.Context, name, next string) error {
 	}
 	if err != nil {
 		return fmt.Errorf("keeping %s, because %s sent no keys, and then no status: %w", name, c.addr, err)
+	}
+
+	if len(s.Vector) == 0 && s.Spaces[api.Space].Keys == 0 {
+		return fmt.Errorf("keeping %s, because %s has no keys, and knows of no writes; use another daemon, or name a new file", name, c.addr)
 	}
 
 	seeds := unreachedSeeds(s)
@@ -68,9 +104,6 @@ func (c *caller) hasSharedWrites(ctx context.Context, s debug.Status) bool {
 		if !strings.HasPrefix(replica, s.Name+"/") {
 			return true
 		}
-	}
-	if len(s.Vector) == 0 {
-		return false
 	}
 
 	// The daemon made all writes itself.

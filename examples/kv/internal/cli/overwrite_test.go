@@ -55,7 +55,8 @@ func mustRun(t *testing.T, url, command string, args ...string) {
 	}
 }
 
-// Only a daemon that is empty and has not found its cluster may not replace a file that has keys.
+// A backup never replaces that of another cluster. An export has no history, so it fails only if
+// the daemon is empty, and has had no writes or has not found its cluster.
 func TestFileWithKeysIsKept(t *testing.T) {
 	t.Parallel()
 	full := serve(t)
@@ -68,9 +69,9 @@ func TestFileWithKeysIsKept(t *testing.T) {
 
 	for name, tt := range map[string]struct {
 		daemon   func(t *testing.T) (url string)
-		wantKept bool
+		wantKept bool // by an export
 	}{
-		"no seeds":     {daemon: serve},
+		"no seeds":     {daemon: serve, wantKept: true},
 		"seed is down": {daemon: stranded, wantKept: true},
 		"seed is down, and a key was deleted": {wantKept: true, daemon: func(t *testing.T) string {
 			url := stranded(t)
@@ -109,14 +110,18 @@ func TestFileWithKeysIsKept(t *testing.T) {
 				mustRun(t, url, command, "-")
 				mustRun(t, url, command, file) // a new file
 				mustRun(t, url, command, file) // one that is no better
+				if err := os.Remove(file); err != nil {
+					t.Fatal(err)
+				}
 				mustRun(t, full, command, file)
 				before := readFile(t, file)
 
 				_, stderr, code := runCommand(t, command, "-http", url, file)
 				isKept := readFile(t, file) == before
-				isRefused := code != 0 && strings.Contains(stderr, "-join")
-				if isKept != tt.wantKept || isRefused != tt.wantKept {
-					t.Errorf("kv %s: status %d, %q, kept the file: %v; want it kept and refused: %v", command, code, stderr, isKept, tt.wantKept)
+				isRefused := code != 0 && strings.Contains(stderr, "keeping "+file)
+				wantKept := tt.wantKept || command == "backup"
+				if isKept != wantKept || isRefused != wantKept {
+					t.Errorf("kv %s: status %d, %q, kept the file: %v; want it kept and refused: %v", command, code, stderr, isKept, wantKept)
 				}
 				if left, err := os.ReadDir(dir); err != nil || len(left) != 1 {
 					t.Errorf("kv %s left %v, %v, want only its file", command, left, err)

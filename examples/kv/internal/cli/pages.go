@@ -2,17 +2,15 @@ package cli
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyio"
 )
 
 // A daemon announces the next page of a listing or an export in X-Next-After. A proxy may drop that
@@ -42,15 +40,11 @@ func (c *caller) nextExportAfter(header http.Header, page []byte, previous strin
 		return "", nil
 	}
 
-	// Only the key is decoded, because the limits of an import don't apply to an export.
-	var last struct {
-		Text   string `json:"key"`
-		Binary []byte `json:"key_base64"`
-	}
-	if err := json.Unmarshal(page[lastLine:], &last); err != nil {
+	last, err := keyio.DecodeExported(page[lastLine:])
+	if err != nil {
 		return "", c.decodeError(err)
 	}
-	after = cmp.Or(last.Text, string(last.Binary))
+	after = last.Key
 	if after <= previous {
 		return "", fmt.Errorf("%s ignored the after parameter", c.addr)
 	}
@@ -83,16 +77,8 @@ func (p *pager) nextAfter(ctx context.Context, query url.Values, header http.Hea
 		return "", nil
 	}
 
-	// A listing replaces the bytes that are not valid UTF-8, so such a key cannot be a cursor.
 	last := keys[len(keys)-1]
-	if strings.ContainsRune(last, utf8.RuneError) {
-		if !isFull {
-			return "", nil
-		}
-		return "", p.requireHeader(ctx, query.Get("prefix"), last)
-	}
-
-	rest, _, err := p.fetchKeys(ctx, url.Values{"prefix": query["prefix"], "after": {last}, "limit": {limit}})
+	rest, err := p.fetchKeys(ctx, url.Values{"prefix": query["prefix"], "after": {last}, "limit": {limit}})
 	if err != nil || len(rest) == 0 {
 		return "", err
 	}
@@ -104,23 +90,12 @@ func (p *pager) nextAfter(ctx context.Context, query url.Values, header http.Hea
 	return last, nil
 }
 
-// requireHeader returns an error if a proxy drops X-Next-After. Several keys have the prefix, so
-// the daemon sends that header with a page of one.
-func (p *pager) requireHeader(ctx context.Context, prefix, last string) error {
-	keys, header, err := p.fetchKeys(ctx, url.Values{"prefix": {prefix}, "limit": {"1"}})
-	if err == nil && len(keys) == 1 && header.Get("X-Next-After") == "" {
-		return fmt.Errorf("cannot list the keys after %q: the proxy at %s must forward the X-Next-After header", last, p.caller.addr)
-	}
-	return err
-}
-
 // fetchKeys fetches a listing without its values. It modifies query.
-func (p *pager) fetchKeys(ctx context.Context, query url.Values) (keys []string, _ http.Header, _ error) {
+func (p *pager) fetchKeys(ctx context.Context, query url.Values) ([]string, error) {
 	query.Set("keys-only", "")
 	body, header, err := p.caller.fetch(ctx, "/v1/kv?"+query.Encode())
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	keys, err = p.caller.listedKeys(ctx, header, body)
-	return keys, header, err
+	return p.caller.listedKeys(ctx, header, body)
 }

@@ -57,7 +57,7 @@ func (d *remote) run(t *testing.T, command func(*caller, context.Context) error,
 	d.requests = 0
 	var out strings.Builder
 	c := &caller{
-		client: &http.Client{Transport: d}, base: "http://kv", timeout: defaultTimeout,
+		client: &http.Client{Transport: d}, base: "http://localhost", timeout: defaultTimeout,
 		args: args, stdin: strings.NewReader(input), stdout: &out, stderr: t.Output(),
 	}
 	err := command(c, t.Context())

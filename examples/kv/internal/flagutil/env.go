@@ -46,9 +46,9 @@ func ReadEnv(fs *flag.FlagSet, skip ...string) (env Env, err error) {
 		case setErr == nil:
 			env = append(env, f.Name)
 		case IsBool(f.Value):
-			err = cmp.Or(err, fmt.Errorf("%s: want true or false, got %q", Variable(f.Name), text))
-		default: // a string flag accepts any value, so this is never a secret
-			err = cmp.Or(err, fmt.Errorf("%s: invalid value %q: %w", Variable(f.Name), text, setErr))
+			err = cmp.Or(err, fmt.Errorf("%s: want true or false", Variable(f.Name)))
+		default:
+			err = cmp.Or(err, fmt.Errorf("%s: invalid value: %w", Variable(f.Name), setErr))
 		}
 	})
 	return env, err

@@ -3,6 +3,7 @@
 package flagutil
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -53,6 +54,7 @@ func (v *List) Set(text string) error {
 
 // Audit makes fs add to warnings whenever it parses a value that is probably a mistake: an empty
 // one, or one that replaces a different value. Both stay accepted, because scripts rely on them.
+// It also makes fs reject a value that seems to be a misplaced secret.
 func Audit(fs *flag.FlagSet, warnings *[]string) {
 	fs.VisitAll(func(f *flag.Flag) {
 		f.Value = &auditedValue{Value: f.Value, name: f.Name, warnings: warnings}
@@ -70,6 +72,9 @@ type auditedValue struct {
 func (v *auditedValue) IsBoolFlag() bool { return IsBool(v.Value) }
 
 func (v *auditedValue) Set(text string) error {
+	if err := checkValue(v.name, text); err != nil {
+		return err
+	}
 	previous := v.String()
 	if err := v.Value.Set(text); err != nil {
 		return err
@@ -92,9 +97,9 @@ func (v *auditedValue) Set(text string) error {
 var emptyEffects = map[string]string{
 	"key":        "it does not encrypt gossip",
 	"key-file":   "it does not encrypt gossip",
-	"access":     "anyone who can reach -http can read and write",
+	"access":     "every program on this host can read and write",
 	"data":       "keys are kept only in memory",
-	"allow-host": "it does not restrict host names",
+	"allow-host": "it lists no host names",
 }
 
 // IsBool reports whether a flag takes no separate argument.
@@ -120,6 +125,11 @@ func (f TLSFiles) CheckClient() error {
 		return errors.New("-tls-cert and -tls-key: also need -tls-ca")
 	}
 	return f.checkPair()
+}
+
+// CheckFiles calls CheckFile for each flag.
+func (f TLSFiles) CheckFiles() error {
+	return cmp.Or(CheckFile("tls-cert", f.Cert), CheckFile("tls-key", f.Key), CheckFile("tls-ca", f.CA))
 }
 
 func (f TLSFiles) checkPair() error {

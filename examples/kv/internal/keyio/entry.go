@@ -6,7 +6,9 @@
 package keyio
 
 import (
+	"cmp"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -55,6 +57,25 @@ func (e Entry) Append(b []byte) []byte {
 		b = append(append(b, `","ttl":"`...), e.TTL.String()...)
 	}
 	return append(b, "\"}\n"...)
+}
+
+// DecodeExported decodes a line that a daemon has exported. Unlike a Reader, it does not apply the
+// limits of an import, which the writes of a Go program bypass. The value is never nil.
+func DecodeExported(line []byte) (Entry, error) {
+	var f struct {
+		Key       string    `json:"key"`
+		KeyBase64 []byte    `json:"key_base64"`
+		Text      string    `json:"text"`
+		Value     []byte    `json:"value"`
+		Expires   time.Time `json:"expires"`
+	}
+	if err := json.Unmarshal(line, &f); err != nil {
+		return Entry{}, err
+	}
+	if f.Value == nil {
+		f.Value = []byte(f.Text)
+	}
+	return Entry{Key: cmp.Or(f.Key, string(f.KeyBase64)), Value: f.Value, Expires: f.Expires}, nil
 }
 
 // isText reports whether s is valid UTF-8 with no control characters other than tabs and line ends.

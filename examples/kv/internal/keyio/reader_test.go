@@ -63,7 +63,7 @@ func TestFormatsAndEncodings(t *testing.T) {
 		{"{\n  \"key\": \"é😀}\",\n  \"text\": \"a\\n\"\n}\n{\n\t\"key\":\n\"dir/\",\"text\": \"\"\n}\n", want},
 		{strings.ReplaceAll(want, "\n", "\r"), want},
 		{`{"key":"k","text":"` + "\ufffd\"}", `{"key":"k","text":"` + "\ufffd\"}\n"},
-		{`[{"key":"é😀}","value":"YQo="}]` + "\n" + `[{"key":"dir/","value":null}]`, want},
+		{`[{"key":"é😀}","flags":0,"value":"YQo="}]` + "\n" + `[{"key":"dir/","value":null}]`, want},
 		{`{"key":"\u00e9\ud83d\ude00}","value":"YQo="}` + "\n" + ` { "value" : "" , "key" : "dir\/" }` + "\n", want},
 		{"[\n\t{\n\t\t\"key\": \"é😀}\",\n\t\t\"flags\": 18446744073709551615,\n\t\t\"value\": \"YQo=\"\n\t},\n" +
 			`{"key":"dir/","flags":0,"value":null,"namespace":"default","partition":"default"}]` + "\n", want},
@@ -131,16 +131,18 @@ func TestBadInput(t *testing.T) {
 	}
 	check("\n\n"+good+",\n"+good, "invalid JSON")
 	for rest, want := range map[string]string{
-		``:                "closing } or ]",
-		`,{"key":"k`:      "closing } or ]",
-		`,]`:              "invalid JSON",
-		good:              "expecting ',' or ']'",
-		`]]`:              "invalid JSON",
-		`,[]]`:            "want a JSON object",
-		`,{"key":{}}]`:    "want a string",
-		`,{"key":"k"}]`:   "-values",
-		`,{"flags":"1"}]`: "unsigned integer",
-		`,{"flags":-1}]`:  "unsigned integer",
+		``:                                 "closing } or ]",
+		`,{"key":"k`:                       "closing } or ]",
+		`,]`:                               "invalid JSON",
+		good:                               "expecting ',' or ']'",
+		`]]`:                               "invalid JSON",
+		`,[]]`:                             "want a JSON object",
+		`,{"key":{}}]`:                     "want a string",
+		`,{"key":"k"}]`:                    "-values",
+		`,{"key":"k","value":"Xk7QP2mW"}]`: "plain text or base64",
+		`,{"key":"k","value":"hello"}]`:    "plain text or base64",
+		`,{"flags":"1"}]`:                  "unsigned integer",
+		`,{"flags":-1}]`:                   "unsigned integer",
 		`,{"key":"k","value":"","namespace":"other"}]`: "could collide",
 	} {
 		check("[{\"key\":\"k\",\n\"text\":\"v\"}\n"+rest, want)

@@ -74,7 +74,7 @@ func Dial(t *testing.T, addr string) net.Conn {
 func Get(t *testing.T, conn net.Conn, path, accept string) (int, http.Header, error) {
 	t.Helper()
 	_ = conn.SetDeadline(time.Now().Add(gossiptest.Timeout))
-	if _, err := fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: kv\r\nAccept: %s\r\n\r\n", path, accept); err != nil {
+	if _, err := fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: localhost\r\nAccept: %s\r\n\r\n", path, accept); err != nil {
 		return 0, nil, err
 	}
 	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)

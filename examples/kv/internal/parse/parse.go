@@ -1,4 +1,5 @@
 // Package parse parses addresses, durations, times, sizes, and lists in the forms that people type.
+// Its errors never quote the text, which may be a misplaced secret.
 package parse
 
 import (
@@ -133,6 +134,9 @@ func Size(text string) (int64, error) {
 	return n.Int64(), nil
 }
 
+// ErrNotHostPort is the error for an address that has none of the accepted forms.
+var ErrNotHostPort = errors.New("the address is not host:port")
+
 // Address is a network address from the command line.
 type Address struct {
 	Scheme string // http or https if the address was a URL, SRV for such a seed, otherwise empty
@@ -151,7 +155,7 @@ func LocalAddr(text string, minPort int) (Address, error) {
 
 func parseAddr(text string, minPort int, isValidHost func(string) bool) (Address, error) {
 	text = strings.TrimSpace(text)
-	if strings.Contains(text, "@") { // do not repeat a password
+	if strings.Contains(text, "@") {
 		return Address{}, errors.New("an address cannot contain a user name or password")
 	}
 	a, err := splitAddr(text, minPort, isValidHost)
@@ -164,14 +168,14 @@ func parseAddr(text string, minPort int, isValidHost func(string) bool) (Address
 // checkPunctuation returns an error if an invalid address has the quotes or brackets of a list in JSON or YAML.
 func checkPunctuation(text string) error {
 	if strings.ContainsAny(text, `"'“”‘’`) {
-		return fmt.Errorf("%q has quotes; write addresses without quotes or JSON brackets", text)
+		return errors.New("the address has quotes; write addresses without quotes or JSON brackets")
 	}
 	// The caller splits a list at its commas, so an item has only one of the brackets, unless it is the only item.
 	isUnbalanced := strings.Count(text, "[") != strings.Count(text, "]")
 	inner := Unbracket(text)
 	enclosesNonIP := inner != text && !IsIP(inner)
 	if isUnbalanced || enclosesNonIP {
-		return fmt.Errorf("%q: brackets can enclose only an IPv6 address", text)
+		return errors.New("brackets can enclose only an IPv6 address")
 	}
 	return nil
 }
@@ -182,25 +186,25 @@ func splitAddr(text string, minPort int, isValidHost func(string) bool) (a Addre
 		u, err := url.Parse(text)
 		isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
 		if !isHTTP || u.Host == "" {
-			return a, fmt.Errorf("%q is not a valid http or https URL", text)
+			return a, errors.New("the address is not a valid http or https URL")
 		}
 		if strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" {
-			return a, fmt.Errorf("%q: the URL cannot have a path or query; use %s://%s", text, u.Scheme, u.Host)
+			return a, errors.New("the URL cannot have a path or query")
 		}
 		a.Scheme, hostPort = u.Scheme, u.Host
 	}
 	if a.Host, a.Port, err = net.SplitHostPort(hostPort); err != nil {
 		a.Host = Unbracket(hostPort)
 		if !isValidHost(a.Host) {
-			return a, fmt.Errorf("%q is not host:port", text)
+			return a, ErrNotHostPort
 		}
 		return a, nil
 	}
 	if n, err := strconv.ParseUint(a.Port, 10, 16); err != nil || int(n) < minPort {
-		return a, fmt.Errorf("%q: the port must be a number from %d to 65535", text, minPort)
+		return a, fmt.Errorf("the port must be a number from %d to 65535", minPort)
 	}
 	if a.Host != "" && !isValidHost(a.Host) {
-		return a, fmt.Errorf("%q: %q is neither an IP address nor a host name", text, a.Host)
+		return a, errors.New("the host is neither an IP address nor a host name")
 	}
 	return a, nil
 }
@@ -216,7 +220,7 @@ func Seed(text string) (Address, error) {
 	}
 	name = strings.TrimSuffix(name, "/")
 	if IsIP(name) || !isHost(name) {
-		return Address{}, cmp.Or(checkPunctuation(text), fmt.Errorf("%q: srv:// must be followed by a DNS name without a port", text))
+		return Address{}, cmp.Or(checkPunctuation(text), errors.New("srv:// must be followed by a DNS name without a port"))
 	}
 	return Address{Scheme: SRV, Host: name}, nil
 }
@@ -235,9 +239,6 @@ func Unbracket(host string) string {
 	}
 	return host
 }
-
-// CanonicalHost returns a host name in lowercase and without a final dot.
-func CanonicalHost(host string) string { return strings.ToLower(strings.TrimSuffix(host, ".")) }
 
 // IsIP reports whether host is an IP address.
 func IsIP(host string) bool {

@@ -44,7 +44,7 @@ func TestTooManyConnections(t *testing.T) {
 	var watch net.Conn
 	for range testLimits.served - 1 {
 		watch = kvtest.Dial(t, base)
-		fmt.Fprint(watch, "GET /v1/watch HTTP/1.1\r\nHost: kv\r\n\r\n")
+		fmt.Fprint(watch, "GET /v1/watch HTTP/1.1\r\nHost: localhost\r\n\r\n")
 		if line, err := bufio.NewReader(watch).ReadString('\n'); line != "HTTP/1.1 200 OK\r\n" {
 			t.Fatalf("a watch within the limit: got %q, %v; want 200", line, err)
 		}
@@ -98,7 +98,7 @@ func TestLargeHeaderEndsWithoutReset(t *testing.T) {
 	t.Parallel()
 	base, _ := serve(t)
 	conn := kvtest.Dial(t, base)
-	fmt.Fprintf(conn, "GET / HTTP/1.1\r\nHost: kv\r\nX: %s\r\n\r\n", strings.Repeat("x", maxHeaderBytes+16<<10))
+	fmt.Fprintf(conn, "GET / HTTP/1.1\r\nHost: localhost\r\nX: %s\r\n\r\n", strings.Repeat("x", maxHeaderBytes+16<<10))
 	if got, err := io.ReadAll(conn); err != nil || !strings.HasPrefix(string(got), "HTTP/1.1 431") {
 		t.Errorf("got %q, %v; want status 431 and no error", got, err)
 	}

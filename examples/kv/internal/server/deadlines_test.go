@@ -25,7 +25,7 @@ func transferValue(client *http.Client, request string) error {
 	if method != http.MethodGet {
 		body = strings.NewReader(fmt.Sprintf(`{"key":"k","text":%q}`, strings.Repeat("v", api.MaxValue-100)))
 	}
-	r, err := http.NewRequest(method, "http://kv"+path, body)
+	r, err := http.NewRequest(method, "http://localhost"+path, body)
 	if err != nil {
 		return err
 	}

@@ -107,7 +107,8 @@ func encodeEvent(c change) event {
 	defer eventScratches.Put(s)
 
 	s.text.Reset()
-	s.data = api.Change{Key: c.Key, Node: c.Replica.Node}
+	s.data = api.Change{Node: c.Replica.Node}
+	s.data.Key, s.data.KeyBase64 = api.SplitKey(c.Key)
 	if c.Deleted {
 		s.text.WriteString("event: delete\ndata: ")
 	} else {
