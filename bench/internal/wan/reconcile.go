@@ -21,7 +21,7 @@ Three nodes share -n keys. One is away while the others change some, and then re
 
   partition  It was cut off for about a minute.
   restart    It was stopped for about a minute, and has its state on disk.
-  long       It was cut off for longer than RemoveAfter, so the tombstones of deletes are gone.
+  long       It was cut off and retired, so the tombstones of deletes are gone, as after 30 days.
 
 Each combination of -kinds, -diffs, and -absences runs in a new cluster, and every key is verified.
 The default run takes about a minute.

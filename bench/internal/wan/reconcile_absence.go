@@ -24,7 +24,7 @@ var allAbsences = []string{partitioned, restarted, longGone}
 
 const (
 	shortAbsence = 30 * time.Second
-	longAbsence  = 15 * time.Minute // exceeds the default RemoveAfter, plus the time to collect
+	longAbsence  = 15 * time.Minute // enough to collect every tombstone
 
 	stayingNodes  = 2
 	writesPerTurn = 100 // the staying nodes take turns writing
@@ -129,6 +129,11 @@ func (a *absence) diverge(ctx context.Context) error {
 	if err := a.write(ctx, a.diff.missed); err != nil {
 		return err
 	}
+	if a.kind == longGone { // otherwise, the tombstones would stay for 30 days
+		if err := a.retireRemote(ctx); err != nil {
+			return err
+		}
+	}
 
 	// The random part keeps the return from always meeting the nodes' timers in the same phase.
 	length := shortAbsence
@@ -148,6 +153,14 @@ func (a *absence) diverge(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// retireRemote retires the remote node, once the others have declared it failed.
+func (a *absence) retireRemote(ctx context.Context) error {
+	if err := sleep(ctx, shortAbsence); err != nil {
+		return err
+	}
+	return a.staying[0].Retire(ctx, remote)
 }
 
 // reconcile brings the remote node back, and measures the cost.

@@ -27,10 +27,10 @@ import (
 
 const week = 7 * 24 * time.Hour
 
-// The settings that the manual recommends.
+// The settings of the scenarios. Some have a long RemoveAfter, to which the rules must adapt.
 var (
 	checklist     = gossip.Config{JoinTimeout: time.Minute, RemoveAfter: time.Hour}
-	autoscaled    = gossip.Config{JoinTimeout: time.Minute, RemoveAfter: time.Hour, ExcludeAfter: time.Hour}
+	autoscaled    = gossip.Config{ExcludeAfter: time.Hour}
 	servesDevices = gossip.Config{JoinTimeout: time.Minute, RemoveAfter: week, ExcludeAfter: week}
 )
 
