@@ -3,7 +3,6 @@
 package sizing
 
 import (
-	"flag"
 	"fmt"
 	"testing"
 	"time"
@@ -12,8 +11,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var days = flag.Int("days", 1, "virtual days for which TestHeapOfReserve runs an autoscaler")
-
 // A queue of jobs runs on three nodes with default settings, one of which crashes and never returns.
 // The reserve stays within its limit, and the rest of the heap does not grow.
 func TestHeapOfReserve(t *testing.T) {
@@ -21,7 +18,7 @@ func TestHeapOfReserve(t *testing.T) {
 		{name: "healthy", perSecond: 50, length: time.Hour},
 		{name: "dead pod", perSecond: 50, length: time.Hour, crashEvery: time.Hour},
 		{name: "dead pod, absent keys", perSecond: 50, length: time.Hour, crashEvery: time.Hour, deletesAbsent: true},
-		{name: "autoscaler", perSecond: 1, length: time.Duration(*days) * 24 * time.Hour, crashEvery: 15 * time.Minute},
+		{name: "autoscaler", perSecond: 1, length: 30 * 24 * time.Hour, crashEvery: 15 * time.Minute},
 	} {
 		runCluster(t, q.name, q.run)
 	}
