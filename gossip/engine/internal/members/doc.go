@@ -50,6 +50,9 @@
 // Each retirement carries the hash of the view on which the members agreed, called its proof. A
 // node remembers which views it agreed to, and when ([Retirements.Agree]).
 //
+// A retirement lists every pruned incarnation. Once it is long ([IsLong]), it is merged, sent, and
+// stored in parts.
+//
 // # Invariants
 //
 // [Reports.Check] and [Retirements.Check] verify that entries are sorted by node name, and that the

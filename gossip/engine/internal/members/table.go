@@ -112,13 +112,21 @@ func (t *Table) ForgetSums() { t.past = nil }
 // since returns the slots that have changed since the table had this sum, latest first. If the table has not
 // recently had the sum, ok is false.
 func (t *Table) since(sum uint64) (changed []*tableSlot, ok bool) {
-	i := slices.Index(t.past, sum)
-	if i < 0 {
+	n := t.changesSince(sum)
+	if n == 0 {
 		return nil, false
 	}
-	n := len(t.past) - i
 	isOlder := func(s *tableSlot) bool { return s.change <= t.changes-uint64(n) }
 	return slices.DeleteFunc(t.latest(n), isOlder), true
+}
+
+// changesSince returns the number of changes since the table had this sum, or 0 if it has not
+// recently had it.
+func (t *Table) changesSince(sum uint64) int {
+	if i := slices.Index(t.past, sum); i >= 0 {
+		return len(t.past) - i
+	}
+	return 0
 }
 
 // latest returns up to n slots, starting with the most recently changed.
