@@ -22,19 +22,20 @@ const maxEmptyBackup = 4 << 20
 // checkNoLoss fails if replacing the file name with the file next would lose data that the daemon
 // has never had, as after a restart on an empty volume.
 func (c *caller) checkNoLoss(ctx context.Context, name, next string) error {
-	fresh, err := historyOf(next)
-	if err != nil { // it is an export
-		return c.checkNotEmptied(ctx, name, next)
+	saved, err := historyOf(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var fresh gossip.History
+	if err == nil {
+		fresh, err = historyOf(next)
 	}
 
-	saved, err := historyOf(name)
 	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil
-	case errors.Is(err, gossip.ErrDamaged):
+	case errors.Is(err, gossip.ErrDamaged): // one of the files is not a backup
 		return c.checkNotEmptied(ctx, name, next)
 	case err != nil:
-		return fmt.Errorf("keeping %s, because it cannot be compared with the new backup: %w", name, err)
+		return fmt.Errorf("keeping %s, because it cannot be compared with the new file: %w", name, err)
 	case !fresh.Covers(saved):
 		return fmt.Errorf("keeping %s, because it has writes that %s lacks: that daemon has lost data, is behind, or is in another cluster; "+
 			"use another daemon, recover with -restore, or name a new file", name, c.addr)
