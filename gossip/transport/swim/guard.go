@@ -15,7 +15,8 @@ import (
 func (t *Transport) SetGuard(g transport.Guard) { t.screen.guard.Store(&g) }
 
 // CheckMembers presents the guard's claim to a few live members, and returns
-// [transport.ErrUnrelated] if one of them refuses it. It waits at most Config.JoinTimeout.
+// [transport.ErrUnrelated] if one of them refuses it. It also fails if none accepts it within
+// Config.JoinTimeout.
 func (t *Transport) CheckMembers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.JoinTimeout)
 	defer cancel()
@@ -25,15 +26,22 @@ func (t *Transport) CheckMembers(ctx context.Context) error {
 		t.joiner.spawn(func() { results <- t.joiner.pushPull(m.Addr.String()) })
 	}
 
+	// One acceptance does not end the wait, because an empty member accepts any claim.
+	isAccepted := len(members) == 0
+	var failure error
 	for range members {
 		select {
-		case err := <-results:
-			if mlwire.IsUnrelated(err) {
-				return transport.ErrUnrelated
-			}
+		case failure = <-results:
 		case <-ctx.Done():
-			return nil
+			failure = ctx.Err()
 		}
+		if mlwire.IsUnrelated(failure) {
+			return transport.ErrUnrelated
+		}
+		isAccepted = isAccepted || failure == nil
+	}
+	if !isAccepted {
+		return fmt.Errorf("swim: no member has answered: %w", failure)
 	}
 	return nil
 }

@@ -222,6 +222,21 @@ func TestMovedDirectoryWithSuppliedTransport(t *testing.T) {
 	})
 }
 
+// Silence is no consent: the members may be those of an unrelated cluster.
+func TestCheckMembersNeedsAnAnswer(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		a := start(t, nw.config("a"))
+		b := start(t, nw.config("b", a.Addr()))
+		fixture.Must(t, b.CheckMembers(t.Context()))
+
+		kill(a.Transport)
+		if err := b.CheckMembers(t.Context()); err == nil {
+			t.Error("CheckMembers returned nil, although the only member is silent")
+		}
+	})
+}
+
 func TestRecoveriesStillMerge(t *testing.T) {
 	t.Parallel()
 	for name, script := range map[string]func(t *testing.T, s storedSite){
