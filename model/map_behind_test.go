@@ -21,8 +21,8 @@ func (h *behindHost) Write(ctx context.Context, wait bool, f func(*model.Tx) err
 	return h.Host.Write(ctx, wait, func(tx *model.Tx) error {
 		tx.MissingThrough = h.missingThrough
 		err := f(tx)
-		for more := h.shrinks; more; {
-			more = tx.Shrink()
+		if h.shrinks {
+			tx.Shrink()
 		}
 		return err
 	})
@@ -75,7 +75,7 @@ func testOversizedEdit(t *testing.T, behind bool) {
 		last := len(groups) - 1
 		groups[last] = append(groups[last], string(h.Log[i].Key))
 	}
-	if got, want := fmt.Sprint(groups), "[[new1 new2] [forced]]"; got != want {
+	if got, want := fmt.Sprint(groups), "[[forced absent new1 new2]]"; got != want {
 		t.Errorf("the edit wrote the groups %s, want %s", got, want)
 	}
 }

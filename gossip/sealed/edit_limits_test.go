@@ -34,16 +34,16 @@ func deleteAbsentKeys(e editor, n int) {
 // writesOf returns the number of updates that n has written.
 func writesOf(n *gossip.Node) int { return int(n.Status().Stats.UpdatesWritten) }
 
-// An edit that exceeds a limit leaves out unchanged values first, then deletes of absent keys, and never a change.
+// An edit that exceeds a limit leaves out unchanged values, but never a change or a delete.
 func TestLargeEditWritesChanges(t *testing.T) {
 	for name, test := range map[string]struct {
 		keys, size, absent int
 		want               int // updates, including those for the changed key and the deleted one
 	}{
-		"fits":                   {keys: 10, size: 1, absent: 5, want: 16},
-		"unchanged keys":         {keys: 2100, size: 1, absent: 5, want: 7},
-		"unchanged bytes":        {keys: 5, size: 1 << 19, absent: 5, want: 7},
-		"deletes of absent keys": {keys: 10, size: 1, absent: 2100, want: 2},
+		"fits":            {keys: 10, size: 1, absent: 5, want: 16},
+		"unchanged keys":  {keys: 2100, size: 1, absent: 5, want: 7},
+		"unchanged bytes": {keys: 5, size: 1 << 19, absent: 5, want: 7},
+		"many deletes":    {keys: 100, size: 1, absent: 2000, want: 2002},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBothMaps(t, nil, func(t *testing.T, c *gossiptest.Cluster, a, b anyMap) {
@@ -84,18 +84,31 @@ func TestEditWithTooManyChangesFails(t *testing.T) {
 	})
 }
 
+// Without its tombstone, a key that has yet to arrive would survive the edit.
+func TestEditWithTooManyDeletesFails(t *testing.T) {
+	withBothMaps(t, nil, func(t *testing.T, _ *gossiptest.Cluster, m, _ anyMap) {
+		err := m.edit(func(e editor) error {
+			deleteAbsentKeys(e, 2048)
+			return e.Set("k", "v")
+		})
+		if !errors.Is(err, gossip.ErrTooLarge) || m.get("k") != nil {
+			t.Errorf("Edit = %v, and wrote %v; want ErrTooLarge and nothing", err, m.get("k"))
+		}
+	})
+}
+
 // Tombstones count toward MaxBytes.
-func TestEditWithinQuotaWritesChanges(t *testing.T) {
+func TestEditWithDeletesBeyondQuotaFails(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var m model.Map[any]
 		node := gossiptest.Start(t, "a").Node("a")
 		fixture.Must(t, node.AttachWith("s", &m, gossip.SpaceConfig{MaxBytes: 1000}))
-		fixture.Must(t, m.Edit(t.Context(), func(e *model.MapEdit[any]) error {
+		err := m.Edit(t.Context(), func(e *model.MapEdit[any]) error {
 			deleteAbsentKeys(e, 500)
 			return e.Set("k", "v")
-		}))
-		if got, _ := m.Get("k"); got != "v" {
-			t.Errorf("got %v, want v", got)
+		})
+		if !errors.Is(err, gossip.ErrQuota) || m.Len() != 0 {
+			t.Errorf("Edit = %v, and wrote %d keys; want ErrQuota and nothing", err, m.Len())
 		}
 	})
 }

@@ -96,23 +96,6 @@ func TestUnchangedAfterDiskRecovers(t *testing.T) {
 	}, mapSubject)
 }
 
-// An edit that is too large leaves out the deletes of absent keys, and may then write nothing.
-func TestUnchangedLargeEdit(t *testing.T) {
-	inCluster(t, func(_ *testing.T, c *cluster) {
-		deleteAll := func(e *model.MapEdit[string]) error {
-			for i := range 3000 {
-				e.Delete(fmt.Sprint(i))
-			}
-			e.Delete("k")
-			return nil
-		}
-
-		c.a.disk.Hang()
-		c.wantError("first", c.a.m.Edit(c.limited(), deleteAll), gossip.ErrNotDurable)
-		c.wantError("repeated", c.a.m.Edit(c.limited(), deleteAll), gossip.ErrNotDurable)
-	}, mapSubject)
-}
-
 // One node also truncates the events of the nodes that are gone.
 func TestUnchangedTruncationOfRemovedNode(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
