@@ -107,6 +107,9 @@ func (r *Replica) successor(era uint64, version clock.Version) (by *Replica, v c
 
 // SuccessorOf returns the update that superseded d, if that is known. The replica of d must exist.
 func (st *State) SuccessorOf(d clock.Dot) (clock.Dot, bool) {
+	if closer, ok := st.closerOf(d); ok {
+		return closer, true
+	}
 	r, version, ok := st.Lookup(d.Replica).successor(st.Era, d.Version)
 	if !ok {
 		return clock.Dot{}, false
