@@ -37,7 +37,7 @@ func (op *operator) playAbsence() {
 	}
 	op.beginAbsence()
 
-	periods := pick(op.rand, []int{1, 1, 1, 2, 2, 3})
+	periods := pick(op.rand, []int{1, 1, 1, 1, 1, 2, 2, 3})
 	shutdownIn := op.rand.IntN(2 * periods)
 	for i := range periods {
 		op.changeRows(func() {
@@ -66,8 +66,8 @@ func (op *operator) playAbsence() {
 // idleTime returns the length of an idle period. Running servers make virtual time expensive, so
 // hours are rare, and days come from shutDown.
 func (op *operator) idleTime() time.Duration {
-	most := removeAfter
-	if op.oneIn(30) {
+	most := 2 * time.Minute
+	if op.oneIn(50) {
 		most = 4 * time.Hour
 	}
 	return minIdle + time.Duration(op.rand.Int64N(int64(most)))
@@ -133,10 +133,10 @@ func (op *operator) restartAway(s *server) {
 	op.awaitSync(op.start(s.machine)...)
 }
 
-// moveDevices lets each device visit a server, stay connected, go offline, or restart.
+// moveDevices lets each device visit a server on either side, stay connected, go offline, or restart.
 func (op *operator) moveDevices() {
 	for _, dev := range op.devices {
-		s := op.client.pickOnSide(false)
+		s := op.client.pickOnSide(op.cutOff != nil && op.oneIn(3))
 		switch move := op.rand.IntN(6); {
 		case move == 0 && s != nil:
 			_ = op.visit(dev, s) // during an outage, the server may be unable to finish a repair
