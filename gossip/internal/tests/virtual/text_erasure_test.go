@@ -175,6 +175,39 @@ func editAndBackUp(t *testing.T, seed uint64, signed bool) {
 	}
 }
 
+// A deleted text stays deleted, and leaves the backups, although a node that was cut off has removed
+// one word of it later.
+func TestLateRemovalKeepsTextDeleted(t *testing.T) {
+	for name, option := range map[string]fixture.Option{"plain": func(*gossip.Config) {}, "signed": fixture.Signed} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := gossiptest.StartWith(t, func(name string) gossip.Config {
+					cfg := gossip.Config{Name: name}
+					option(&cfg)
+					return cfg
+				}, "a", "b", "c")
+				a, b, away := attachSequences(t, c.Node("a")), attachSequences(t, c.Node("b")), attachSequences(t, c.Node("c"))
+				fixture.Must(t, a.text.Insert(t.Context(), "s", 0, "one two three"))
+				c.Agree()
+
+				c.Partition([]string{"c"})
+				fixture.Must(t, a.text.Delete(t.Context(), "s"))
+				time.Sleep(pastRemoveAfter)
+				fixture.Must(t, away.text.Remove(t.Context(), "s", 4, 4))
+				c.Heal()
+				time.Sleep(2 * time.Minute)
+
+				for _, s := range []*sequences{a, b, away} {
+					isStored := bytes.Contains(valuesInBackup(t, s.node), []byte("three"))
+					if got := s.text.Get("s"); got != "" || isStored {
+						t.Errorf("text %q, in the backup: %v; want it in neither", got, isStored)
+					}
+				}
+			})
+		})
+	}
+}
+
 // Removed text is erased only once the last member of release 0.13 is gone. If that member returns
 // with the insert, neither side reports a mismatch.
 func TestErasureBesideOldMember(t *testing.T) {
