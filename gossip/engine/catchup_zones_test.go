@@ -112,7 +112,7 @@ func TestSlightlyFasterBridgeBacksOff(t *testing.T) {
 // than the line carries them. The rest of the zone must still get what the bridge has fetched.
 func TestZoneResyncsFromDirtyBridge(t *testing.T) {
 	t.Parallel()
-	forEachSeed(t, collecting, func(t *testing.T, w *zonedWorld) {
+	forEachSeed(t, forgetting, func(t *testing.T, w *zonedWorld) {
 		const keys, size = 100, 2 * kB
 		writer := w.addZone("a", 3)[0]
 		far := w.addZone("b", 2)

@@ -38,7 +38,7 @@ func TestTombstonesAreCollected(t *testing.T) {
 // The deleted keys stay deleted, and its own writes survive (R9, I7).
 func TestReturnAfterCollection(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 5, collecting)
+	w := newWorld(t, 1, 5, forgetting)
 	w.fill(20, "value")
 	w.converge(time.Minute)
 	away := w.nodes[4]

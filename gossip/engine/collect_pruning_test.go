@@ -33,7 +33,7 @@ func TestPruningWithoutAgreementRemovesDeletedValue(t *testing.T) {
 	for name, ttl := range map[string]time.Duration{"permanent": 0, "expiring": time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld(t, 1, 3, collecting)
+			w := newWorld(t, 1, 3, forgetting)
 			w.skipChecks = true // the oracle does not know the deletes of a pruned replica
 			stays, deleter, away := w.nodes[0], w.nodes[1], w.nodes[2]
 			w.writeTTL(stays, "k", ttl)

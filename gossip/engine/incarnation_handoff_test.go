@@ -19,7 +19,7 @@ func TestHandoffIncludesCollectedDeletes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld(t, 1, 3, collecting)
+			w := newWorld(t, 1, 3, forgetting)
 			w.skipChecks = true // the oracle does not know the deletes of a pruned replica
 			leaver, deleter, away := w.nodes[0], w.nodes[1], w.nodes[2]
 			w.mustWrite(away, "s", "k", "value")
@@ -117,7 +117,7 @@ func TestHandoffProgressesDuringOwnRecovery(t *testing.T) {
 // cannot tell that it is dead, and would accept it from the member that missed the delete.
 func TestHandoffWaitsUntilReceiverIsInformed(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 3, collecting)
+	w := newWorld(t, 1, 3, forgetting)
 	w.skipChecks = true // the horizon below is above every written version
 	leaver, fresh, away := w.nodes[0], w.nodes[1], w.nodes[2]
 	w.mustWrite(away, "s", "k", "value")
@@ -156,7 +156,7 @@ func TestHandoffWaitsUntilReceiverIsInformed(t *testing.T) {
 // A leaving node that is dirty cannot inform the receiver, so its handoff must wait.
 func TestDirtyNodeKeepsCollectedDeletes(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 3, collecting)
+	w := newWorld(t, 1, 3, forgetting)
 	w.skipChecks = true // the horizon below is above every written version
 	leaver, fresh, away := w.nodes[0], w.nodes[1], w.nodes[2]
 	w.mustWrite(away, "s", "k", "value")

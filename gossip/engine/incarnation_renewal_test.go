@@ -60,7 +60,7 @@ func TestConfirmReissuedCollectedDelete(t *testing.T) {
 		{name: "conflict", hasConflict: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			cfg := collecting
+			cfg := forgetting
 			cfg.ExcludeAfter = cfg.RemoveAfter
 			w := newWorld(t, 1, 3, cfg)
 			w.skipChecks = true

@@ -28,7 +28,7 @@ func TestResyncFindsDeletesFromHashes(t *testing.T) {
 		"lost verdict":              {deleted: []int{0, 1, 599}, lostVerdict: true, wantLists: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, 1, 3, collecting)
+			w := newWorld(t, 1, 3, forgetting)
 			w.skipChecks = true // the damage is deliberate
 			a, b, away := w.nodes[0], w.nodes[1], w.nodes[2]
 			w.mustWriteDrafts(a, "s", drafts(keys, func(i int) model.Draft { return draft(fmt.Sprint(i), "v") })...)
@@ -100,7 +100,7 @@ func TestLiveCandidateIsRestored(t *testing.T) {
 // An audit of a peer that has missed deletes would list the very ranges that its resync avoids.
 func TestAuditWaitsForResync(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 3, collecting)
+	w := newWorld(t, 1, 3, forgetting)
 	a, away := w.nodes[0], w.nodes[2]
 	w.mustWrite(a, "s", "deleted", "v")
 	w.writeTTL(a, "audited", time.Hour)

@@ -82,6 +82,12 @@ func (pr *scriptPrinter) show(aspect string, p *process) error {
 			all = append(all, pr.update(u))
 		}
 		text = "retains " + cmp.Or(strings.Join(all, ", "), "nothing")
+	case "reserve":
+		r := p.engine.Reserve()
+		text = fmt.Sprintf("reserves %d for %s", r.Tombstones, cmp.Or(strings.Join(r.Nodes, " "), "no node"))
+		if forgotten := p.engine.Stats().Forgotten; forgotten > 0 {
+			text += fmt.Sprintf("; has forgotten %d", forgotten)
+		}
 	case "vector":
 		text = "vector " + pr.vector(p.engine.Vector())
 	case "horizon":

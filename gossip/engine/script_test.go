@@ -13,14 +13,14 @@ import (
 
 // TestScripts runs the scripts in testdata/recovery, which show why each mechanism of collection and repair
 // exists. The README in that directory lists the commands. A script must print the same for every seed, which keeps
-// timing and the choice of peers out of its output.
+// timing and the choice of peers out of its output. The seed also chooses the size of the reserve.
 func TestScripts(t *testing.T) {
 	t.Parallel()
 	datadriven.Walk(t, "testdata/recovery", func(t *testing.T, path string) {
 		if strings.HasSuffix(path, ".md") {
 			return
 		}
-		for i := range max(1, *seeds/2) { // few seeds suffice, because the scripts choose the faults
+		for i := range max(len(reserveSizes["any"]), *seeds/2) { // few seeds suffice, because the scripts choose the faults
 			seed := *firstSeed + int64(i)
 			t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 				datadriven.RunTest(t, path, newScript(t, seed).runBlock)
@@ -29,18 +29,28 @@ func TestScripts(t *testing.T) {
 	})
 }
 
+// reserveSizes holds the values of engine.Unsafe.MaxReserve for each argument of the command
+// "reserve". With the size 1, every tombstone overflows.
+var reserveSizes = map[string][]int64{
+	"any":     {0, 1, -1},
+	"none":    {1, -1},
+	"default": {0},
+	"two":     {2500},
+}
+
 // A script is the state of a running script.
 type script struct {
 	t         *testing.T
 	pos       string // the current block and command, for failures
 	seed      int64
+	reserve   string // a key of reserveSizes
 	now       time.Time
 	processes []*process
 	printer   scriptPrinter
 }
 
 func newScript(t *testing.T, seed int64) *script {
-	return &script{t: t, seed: seed, now: startTime}
+	return &script{t: t, seed: seed, reserve: "any", now: startTime}
 }
 
 // runBlock runs the commands of one block, one for each line, and returns their output.
@@ -65,6 +75,8 @@ func (s *script) runLine(line string) {
 	words := strings.Fields(line)
 	command, args := words[0], words[1:]
 	switch command {
+	case "reserve":
+		s.reserve = args[0]
 	case "start":
 		s.start(args)
 	case "restart":

@@ -165,6 +165,7 @@ func TestSweep(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			f := newFixture(t)
+			f.st.cfg.MaxReserve = -1 // see TestReserve for a sweep with a reserve
 			f.receive("a1 -k", "a2 -l", "a3 m=x expires=40")
 			f.receive("a4 -reg/k", "a5 reg/l=x expires=50", "a6 reg/m=x expires=60")
 			sweep := f.st.NewSweep(tt.cut, vectorOf(tt.within))
@@ -188,6 +189,7 @@ func TestSweep(t *testing.T) {
 // A sweep that ends between two calls returns the items that it has set aside to the queues.
 func TestSweepIsInterrupted(t *testing.T) {
 	f := newFixture(t)
+	f.st.cfg.MaxReserve = -1
 	f.receive("b1 -outside time=0")
 	f.receiveTombstones(maxCollectPerCall)
 	sweep := f.st.NewSweep(AllThrough(at(1)), vectorOf("a1000"))
