@@ -1,6 +1,7 @@
 package sim_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -80,4 +81,30 @@ func tombstones(nodes []*sim.Node) int {
 		}
 	}
 	return k
+}
+
+// waitingTombstones is like tombstones, but omits those in the reserves.
+func waitingTombstones(nodes []*sim.Node) int {
+	k := tombstones(nodes)
+	for _, n := range nodes {
+		if n.Up() {
+			k -= n.Engine().Reserve().Tombstones
+		}
+	}
+	return k
+}
+
+// emptyReserves retires the nodes that are down if any tombstone is left, and runs until none is.
+func emptyReserves(s *sim.Sim) error {
+	if tombstones(s.Nodes()) == 0 {
+		return nil
+	}
+
+	at := s.Nodes()[slices.IndexFunc(s.Nodes(), (*sim.Node).Up)]
+	for _, n := range s.Nodes() {
+		if !n.Up() {
+			_ = s.Retire(at, n) // fails if the node is unknown there
+		}
+	}
+	return s.Until(time.Minute, "the reserves are empty", func() bool { return tombstones(s.Nodes()) == 0 })
 }

@@ -118,7 +118,7 @@ func TestRetirementAndMajority(t *testing.T) {
 	}
 	remove(t, s, at, "k5")
 	run(t, s, 2*time.Minute)
-	if _, why := at.Engine().Stable(); tombstones(s.Nodes()) == 0 || !slices.Contains(why, "2 of 5 known nodes are members: no majority") {
+	if _, why := at.Engine().Stable(); waitingTombstones(s.Nodes()) == 0 || !slices.Contains(why, "2 of 5 known nodes are members: no majority") {
 		t.Fatalf("%d tombstones remain, with the reasons %q; want some, for lack of a majority", tombstones(s.Nodes()), why)
 	}
 	if err := s.Retire(at, s.Node("n1")); !errors.Is(err, engine.ErrAlive) {
@@ -127,10 +127,14 @@ func TestRetirementAndMajority(t *testing.T) {
 	for _, name := range []string{"n2", "n3"} {
 		must(t, s.Retire(at, s.Node(name)))
 	}
-	if err := s.Until(time.Minute, "two of three have collected", func() bool { return tombstones(s.Nodes()) == 0 }); err != nil {
+	if err := s.Until(time.Minute, "two of three have collected", func() bool { return waitingTombstones(s.Nodes()) == 0 }); err != nil {
 		_, why := at.Engine().Stable()
 		t.Fatalf("%v: %q", err, why)
 	}
+	if r := at.Engine().Reserve(); r.Tombstones != 1 || !slices.Equal(r.Nodes, []string{"n4"}) {
+		t.Errorf("Reserve() = %+v, want one tombstone for n4", r)
+	}
+	must(t, emptyReserves(s))
 	converge(t, s, time.Minute)
 	if got := get(at, "k3"); got != "value" {
 		t.Errorf(`the key that a lost node wrote is %q, want "value"`, got)

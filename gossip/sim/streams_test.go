@@ -38,7 +38,9 @@ func TestClustersMeetOverStreams(t *testing.T) {
 // have deleted values.
 func TestEmptyNodeMeetsDirtyStreamPeer(t *testing.T) {
 	t.Parallel()
-	s, err := clusters(0, []int{3, 1})
+	cfg := clustersConfig(0, []int{3, 1})
+	cfg.Engine.Unsafe.MaxReserve = noReserve
+	s, err := sim.New(cfg)
 	must(t, err)
 	end, away := s.Nodes()[0], s.Nodes()[3]
 	end.Sync(away, true)
@@ -108,6 +110,7 @@ type streamRun struct {
 func connectAndSeparate(seed int64, sizes []int, unsafe engine.Unsafe) error {
 	cfg := clustersConfig(seed, sizes)
 	cfg.Engine.Unsafe = unsafe
+	cfg.Engine.Unsafe.MaxReserve = reserveOf(seed, unsafe != engine.Unsafe{})
 	s, err := sim.New(cfg)
 	if err != nil {
 		return err

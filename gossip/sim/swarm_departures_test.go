@@ -29,10 +29,15 @@ func TestSwarmOfDepartures(t *testing.T) {
 		if err != nil || seed%2 == 1 {
 			return s, err
 		}
-		return s, s.Until(time.Minute, "all tombstones are collected, or no node is left to repair the others", func() bool {
-			canRepair := func(n *sim.Node) bool { return n.Up() && !n.Engine().IsUnsure() }
-			return tombstones(s.Nodes()) == 0 || !slices.ContainsFunc(s.Nodes(), canRepair)
+
+		canRepair := func(n *sim.Node) bool { return n.Up() && !n.Engine().IsUnsure() }
+		err = s.Until(time.Minute, "all tombstones are collected, or no node is left to repair the others", func() bool {
+			return waitingTombstones(s.Nodes()) == 0 || !slices.ContainsFunc(s.Nodes(), canRepair)
 		})
+		if err != nil || !slices.ContainsFunc(s.Nodes(), canRepair) {
+			return s, err
+		}
+		return s, emptyReserves(s.Sim)
 	})
 }
 

@@ -14,7 +14,7 @@
 // time, truncated logs, and keys that are written again after a delete or an expiry. The profiles
 // combine it with partitions, pauses, crashes, departures, joins, Retire, ExcludeAfter, stream
 // clients, relays, one wrong clock, and one lost disk. Most runs collect tombstones while a node is
-// away.
+// away. The reserve of tombstones has its default size, is tiny, or is off, depending on the seed.
 //
 // The oracle reads the nodes twice per simulated second. The rules miss a deleted value that comes
 // back only for a while, and collection that stalls only while a node is away. The recovery scripts
@@ -32,6 +32,14 @@
 //   - All nodes crash or leave, and then restart.
 //
 // A run fails if it misses one of them, or if its nodes neither relay updates nor prune links.
+//
+// # Late writes
+//
+// In the profile "late_writes", nodes also delete the keys of a map whose last write they lack,
+// because its writer is away. The first rule requires that such a delete wins, however long the
+// absence lasts. The reserve has its default size, and no node is retired, is excluded by force, or
+// loses its disk. With the smallest DeadMargin, only keys that existed before the first fault are
+// deleted in this way.
 //
 // # Confirm
 //
@@ -71,7 +79,8 @@
 //
 //   - The last rule applies only if no clock was wrong ("After a write from the future").
 //   - Every node returns in the end, and at most one disk is lost (W1, D2).
-//   - A node changes an existing key only if it shows the key's last change (D5).
+//   - Apart from the deletes in "late_writes", a node changes an existing key only if it shows the
+//     key's last change (D5).
 //   - One clock is set wrong, once, and is corrected before the final check ("Clocks", D10). No
 //     other node changes a key after that clock's node has (D5). In such a run, a deleted or
 //     expired key is written again only by the node that changed it last ("Clock tolerance").

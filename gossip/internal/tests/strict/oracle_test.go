@@ -56,6 +56,9 @@ type key struct {
 	// write would cover up a deleted value that has come back.
 	isReused bool
 
+	// isOld is set if every node had the key before the first fault.
+	isOld bool
+
 	// mayBeLost is set if a lost disk may have had the only copy of a change (W1, D2). The nodes
 	// must still agree.
 	mayBeLost bool

@@ -33,6 +33,7 @@ const (
 	writeAfterExpiry    = "write after an expiry"
 	expiryKept          = "write that keeps an expiry time"
 	eventTruncated      = "log event truncated"
+	lateWriteDeleted    = "delete by a node that lacks the last write"
 
 	confirmed            = "Live confirmed"
 	confirmedWithFailed  = "Live confirmed while a failed member lacked the writes"
@@ -69,6 +70,7 @@ func (cov *coverage) check(t *testing.T) {
 	}
 	for _, event := range []string{
 		"retire", "replica vanished", "exclusion without a majority", "late attach", "update expired", "dead update removed",
+		lateWriteDeleted,
 		writeAfterDelete, writeAfterExpiry, expiryKept, eventTruncated,
 		confirmed, confirmedWithFailed, confirmedByFew, confirmedAfterSync,
 		blockedWhileOutvoted, blockedWhileAlone,
@@ -167,6 +169,23 @@ func TestStrictSwarmFindsDefectWithClients(t *testing.T) {
 			t.Fatal(err)
 		}
 		if breaksRule(c.run()) {
+			t.Logf("seed %d found the defect", seed)
+			return
+		}
+	}
+	t.Errorf("%d runs did not find the defect", maxSeeds)
+}
+
+// The first rule catches a late write that survives a delete, as it does without the reserve.
+func TestStrictSwarmFindsForgottenDelete(t *testing.T) {
+	t.Parallel()
+	const maxSeeds = 100
+	for seed := range int64(maxSeeds) {
+		c, err := newCluster(lateWrites, seed, engine.Unsafe{MaxReserve: -1}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if errors.Is(c.run(), errWrong) {
 			t.Logf("seed %d found the defect", seed)
 			return
 		}
