@@ -113,7 +113,7 @@ func TestCollectsAfterLateLeaveOfParent(t *testing.T) {
 		wantError(t, "Leave", a.node.Leave(within(t, 0)), context.DeadlineExceeded)
 		fixture.Must(t, r.m.Set(t.Context(), "deleted", "v"))
 		fixture.Must(t, r.m.Delete(t.Context(), "deleted"))
-		fixture.Eventually(t, 2*time.Minute, "the tombstone is collected", func() bool { return r.Status().Spaces[0].Updates == len(want) })
+		fixture.Eventually(t, 2*time.Minute, "the tombstone is collected", r.hasCollected)
 		r.mustHave(want)
 	})
 }

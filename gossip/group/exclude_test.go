@@ -21,7 +21,15 @@ func withExcludeAfter(c *gossip.Config) {
 	c.ExcludeAfter = excludeAfter
 }
 
-func (r *replica) hasCollected() bool { return r.Status().Spaces[0].Tombstones == 0 }
+// hasCollected reports whether r has no tombstones, apart from those that its reserve keeps while a
+// member is away.
+func (r *replica) hasCollected() bool {
+	s := r.Status()
+	if len(s.Reserve.Nodes) == 0 {
+		return s.Spaces[0].Tombstones == 0
+	}
+	return s.Spaces[0].Tombstones == s.Reserve.Tombstones
+}
 
 // The group loses its majority, although the parents keep theirs.
 func TestInheritsExcludeAfter(t *testing.T) {
@@ -75,6 +83,7 @@ func TestInheritedExcludeAfterIsValid(t *testing.T) {
 func TestExcludeAfterEndsWaitForHolder(t *testing.T) {
 	inEachKind(t, func(t *testing.T, c *cluster, cfg group.Config) {
 		c.options = append(c.options, withExcludeAfter)
+		fixture.NoReserve(&cfg.Node)
 		a, x := c.start("a"), c.start("x")
 		old := a.sync("g", cfg)
 		want := old.fill("old", 3)

@@ -47,9 +47,11 @@ func TestAllLeaveAtOnce(t *testing.T) {
 // A stale copy does not bring back keys whose tombstones were collected, even after all others have left.
 func TestDeletesStayDeleted(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		a, b, x := c.start("a").sync("g", stored), c.start("b").sync("g", stored), c.start("x")
+		cfg := stored
+		fixture.NoReserve(&cfg.Node)
+		a, b, x := c.start("a").sync("g", cfg), c.start("b").sync("g", cfg), c.start("x")
 		want := a.fill("k", 100)
-		stale := x.sync("g", stored)
+		stale := x.sync("g", cfg)
 		fixture.Must(t, stale.Close())
 		for i := range 50 {
 			delete(want, fmt.Sprint("k", i))
@@ -59,7 +61,7 @@ func TestDeletesStayDeleted(t *testing.T) {
 			return a.Status().Spaces[0].Tombstones+b.Status().Spaces[0].Tombstones == 0
 		})
 		fixture.Must(t, b.Leave(within(t, time.Minute)))
-		stale = x.join("g", stored)
+		stale = x.join("g", cfg)
 		fixture.Eventually(t, time.Minute, "a has a peer", func() bool { return a.Status().Peers == 1 })
 		fixture.Must(t, a.Leave(within(t, time.Minute)))
 		stale.mustHave(want)

@@ -42,12 +42,11 @@ func TestInheritsRemoveAfter(t *testing.T) {
 				r, failing := c.startThree(group.Config{Node: tc.node})
 				failing.crash()
 				fixture.Must(t, r.m.Delete(t.Context(), "k"))
-				hasCollected := func() bool { return r.Status().Spaces[0].Tombstones == 0 }
 				time.Sleep(tc.want - time.Second)
-				if hasCollected() {
+				if r.hasCollected() {
 					t.Fatalf("the group collected in less than %v", tc.want)
 				}
-				fixture.Eventually(t, 2*time.Minute, "the group collects", hasCollected)
+				fixture.Eventually(t, 2*time.Minute, "the group collects", r.hasCollected)
 			})
 		})
 	}

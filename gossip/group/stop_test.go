@@ -72,7 +72,11 @@ func checkScaleDown(t *testing.T, c *cluster, cfg group.Config, stop orderlyStop
 	time.Sleep(time.Minute)
 	fixture.Must(t, errors.Join(concurrently(stops[:2]...)...))
 	fixture.Must(t, errors.Join(r.m.Delete(t.Context(), "k0"), r.Confirm(within(t, time.Minute), gossip.All)))
-	fixture.Eventually(t, 5*time.Minute, "the others collect", func() bool { return r.Status().Spaces[0].Tombstones == 0 })
+	fixture.Eventually(t, 5*time.Minute, "the others collect", r.hasCollected)
+
+	if away := r.Status().Reserve.Nodes; !cfg.Stored && len(away) > 0 {
+		t.Errorf("the reserve serves %q, which have no copies to return with", away)
+	}
 }
 
 func TestLeaveReportsLostGroup(t *testing.T) {

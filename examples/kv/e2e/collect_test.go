@@ -43,6 +43,16 @@ func (p *process) checkCollected() error {
 	return nil
 }
 
+// checkReserved returns nil if the daemon has tombstones only in its reserve, and only for node.
+func (p *process) checkReserved(node string) error {
+	s := p.status()
+	r := s.Collection.Reserve
+	if n := s.Spaces[api.Space].Tombstones; r == nil || n == 0 || r.Tombstones != n || !slices.Equal(r.Nodes, []string{node}) {
+		return fmt.Errorf("%s: %d tombstones, and the reserve %+v; want all of them reserved for %s", p.name, n, r, node)
+	}
+	return nil
+}
+
 // deleteKeys deletes the keys of want, spread concurrently over the daemons.
 func deleteKeys(t *testing.T, procs []*process, want map[string]string) {
 	t.Helper()
@@ -102,8 +112,8 @@ func waitForNoReports(t *testing.T, procs []*process) {
 	}
 }
 
-// Keys that were deleted and collected while a daemon was away do not return with it, and its own
-// unreplicated write survives.
+// Keys that were deleted and collected while a daemon was away and retired do not return with it,
+// and its own unreplicated write survives.
 func TestDeletedStaysDeleted(t *testing.T) {
 	t.Parallel()
 	each := sized(40, 2000)
@@ -151,6 +161,8 @@ func TestDeletedStaysDeleted(t *testing.T) {
 	for _, p := range four {
 		streams = append(streams, kvtest.OpenWatch(t, "http://"+p.http, "k/", ""))
 	}
+	eventuallyAll(t, "a reserve for e", four, func(p *process) error { return p.checkReserved("e") })
+	four[0].mustDo("POST", "/v1/members/e/retire", nil)
 	eventuallyAll(t, "collection without e", four, (*process).checkCollected)
 	t.Logf("collected %v after e was stopped, %v after the last delete", time.Since(stopped).Round(time.Millisecond), time.Since(last).Round(time.Millisecond))
 
@@ -272,10 +284,12 @@ func TestRetire(t *testing.T) {
 	eventuallyAll(t, "one retirement", two, func(p *process) error { return p.checkBlocked("2 of 4 known nodes are members: no majority") })
 	retire(http.MethodPost, "d", http.StatusNoContent)
 	retire(http.MethodPost, "d", http.StatusNoContent) // retiring is idempotent
+	eventuallyAll(t, "a reserve for e", two, func(p *process) error { return p.checkReserved("e") })
+	retire(http.MethodPost, "e", http.StatusNoContent)
 	eventuallyAll(t, "collection", two, (*process).checkCollected)
 	for _, p := range two {
-		if s := p.status(); s.Collection.Collected < uint64(len(want)) || s.Collection.Retired < 2 || s.Spaces[api.Space].Keys != 0 {
-			t.Errorf("%s: %d keys, %+v; want no keys, all collected, and 2 retired", p.name, s.Spaces[api.Space].Keys, s.Collection)
+		if s := p.status(); s.Collection.Collected < uint64(len(want)) || s.Collection.Retired < 3 || s.Spaces[api.Space].Keys != 0 {
+			t.Errorf("%s: %d keys, %+v; want no keys, all collected, and 3 retired", p.name, s.Spaces[api.Space].Keys, s.Collection)
 		}
 	}
 	waitForNoReports(t, two)

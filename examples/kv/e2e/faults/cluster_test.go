@@ -268,8 +268,8 @@ func reached(earlier map[*daemon]vector) error {
 	return nil
 }
 
-// awaitCollection waits until some daemon has collected clearly more tombstones than it had at the
-// start of the wait. Daemons on other sides cannot have received the additional ones.
+// awaitCollection waits until some daemon has collected or reserved clearly more tombstones than it
+// had at the start of the wait. Daemons on other sides cannot have received the additional ones.
 func (c *cluster) awaitCollection(limit time.Duration) {
 	const margin = 20
 	before := map[*daemon]int{}
@@ -282,7 +282,7 @@ func (c *cluster) awaitCollection(limit time.Duration) {
 			}
 			if n, ok := before[d]; !ok {
 				before[d] = s.Collection.Collected + s.Spaces.KV.Tombstones
-			} else if s.Collection.Collected > n+margin {
+			} else if s.Collection.Collected+s.Collection.Reserve.Tombstones > n+margin {
 				return nil
 			}
 		}
@@ -339,7 +339,11 @@ func (c *cluster) settled() (map[string]state, error) {
 		d := c.daemons[host].Load()
 		_, unready := d.call("GET", "/readyz")
 		s, err := d.status()
-		if err == nil && (!s.Clean || s.Spaces.KV.Tombstones > 0) {
+		tombstones := s.Spaces.KV.Tombstones
+		if r := s.Collection.Reserve; len(r.Nodes) > 0 {
+			tombstones -= r.Tombstones // for the daemons that were replaced
+		}
+		if err == nil && (!s.Clean || tombstones > 0) {
 			err = fmt.Errorf("%s has the status %+v", d, s)
 		}
 		keys, unlisted := d.list()

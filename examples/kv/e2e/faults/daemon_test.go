@@ -87,6 +87,10 @@ type status struct {
 	Collection struct {
 		Waiting           []string
 		Collected, Resets int
+		Reserve           struct {
+			Tombstones int
+			Nodes      []string
+		}
 	}
 }
 

@@ -39,14 +39,21 @@ func TestFaults(t *testing.T) {
 	t.Parallel()
 	for seed := *first; seed < *first+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			c := newCluster(t, filepath.Join(proctest.PreparedDir(), "kv"), seed,
+			// With the reserve, a daemon that has missed deletes rarely needs a resync.
+			kv, required := filepath.Join(proctest.PreparedDir(), "kv"), mustOccur
+			if seed%2 == 1 {
+				kv = noReserve.build(t)
+				required = append([]string{resynced}, mustOccur...)
+			}
+
+			c := newCluster(t, kv, seed,
 				fmt.Sprintf("go test -tags system ./examples/kv/e2e/faults -run TestFaults -timeout 0 -first %d -rounds %d", seed, *rounds))
 			if violations := c.run(newSchedule(seed, *rounds)); len(violations) > 0 {
 				t.Fatal(describe(violations))
 			}
 			counts := c.counts()
 			t.Log(counts)
-			for _, name := range mustOccur {
+			for _, name := range required {
 				if counts[name] == 0 {
 					t.Errorf("the run had no %s", name)
 				}
@@ -58,5 +65,5 @@ func TestFaults(t *testing.T) {
 // mustOccur lists the events without which a run proves too little.
 var mustOccur = []string{
 	string(partition), string(kill), string(stop), string(pause), string(replace),
-	collectedInPartition, resynced, confirmedPut, confirmedDelete, observedDelete,
+	collectedInPartition, confirmedPut, confirmedDelete, observedDelete,
 }

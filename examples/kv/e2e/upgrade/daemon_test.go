@@ -126,22 +126,38 @@ func (d *daemon) checkKeys(want map[string]string) error {
 	return nil
 }
 
-// checkSettled returns an error unless the daemon is clean and has collected all tombstones.
+// checkSettled returns an error unless the daemon is clean and has collected all tombstones, apart
+// from those that its reserve keeps while a node is away.
 func (d *daemon) checkSettled() error {
 	var status struct {
-		Clean  bool
-		Spaces map[string]struct{ Tombstones int }
+		Clean      bool
+		Spaces     map[string]struct{ Tombstones int }
+		Collection struct {
+			Reserve struct {
+				Tombstones int
+				Nodes      []string
+			}
+		}
 	}
 	body, err := d.do("GET", "/v1/status", "")
 	if err == nil {
 		err = json.Unmarshal(body, &status)
 	}
-	for _, s := range status.Spaces {
-		if s.Tombstones > 0 || !status.Clean {
-			return fmt.Errorf("%s: clean %t, %d tombstones, want clean and none: %s", d.name, status.Clean, s.Tombstones, body)
-		}
+	if err != nil {
+		return err
 	}
-	return err
+
+	tombstones := 0
+	for _, s := range status.Spaces {
+		tombstones += s.Tombstones
+	}
+	if r := status.Collection.Reserve; len(r.Nodes) > 0 {
+		tombstones -= r.Tombstones
+	}
+	if tombstones > 0 || !status.Clean {
+		return fmt.Errorf("%s: clean %t, %d tombstones, want clean and none: %s", d.name, status.Clean, tombstones, body)
+	}
+	return nil
 }
 
 // A writer writes and deletes keys one at a time, at any available daemon, and records the expected

@@ -110,7 +110,8 @@ func (f *fleet) settle(mustHeal bool) {
 	}
 }
 
-// checkHealth returns an error unless all pods are synced and clean, have the same records, and retain nothing dead.
+// checkHealth returns an error unless all pods are synced and clean, have the same records, and retain nothing
+// dead, apart from the reserves for pods that were lost.
 func (f *fleet) checkHealth() error {
 	pods := f.running()
 	for _, p := range pods {
@@ -118,6 +119,9 @@ func (f *fleet) checkHealth() error {
 		dead := 0
 		for _, space := range s.Spaces {
 			dead += space.Tombstones + space.Expired
+		}
+		if len(s.Reserve.Nodes) > 0 {
+			dead -= s.Reserve.Tombstones
 		}
 		if !p.ready.Load() || !s.Clean || dead > 0 {
 			return fmt.Errorf("%s has %d dead entries: Synced = %t, Clean = %t, Waiting = %q", p.name, dead, s.Synced, s.Clean, s.Waiting)

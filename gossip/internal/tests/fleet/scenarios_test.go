@@ -208,7 +208,10 @@ func churnAfter(lose func(*fleet), end ending) func(*fleet) {
 			time.Sleep(10 * time.Second)
 			end(f, oldest)
 			time.Sleep(f.timeout/4 - 10*time.Second)
-			resumed = slices.ContainsFunc(added, func(p *pod) bool { return p.Status().Stats.Collected > 0 })
+			resumed = slices.ContainsFunc(added, func(p *pod) bool {
+				s := p.Status()
+				return s.Stats.Collected > 0 || s.Reserve.Tombstones > 0
+			})
 		}
 		if f.excludes && !resumed {
 			s := f.running()[0].Status()

@@ -31,7 +31,7 @@ func TestLateLeaveKeepsMajority(t *testing.T) {
 		}
 	}
 	all[0].Delete(t, "a")
-	testutil.Eventually(t, "the tombstone is collected", fixture.All(all[:2], func(n *fixture.Node) bool {
-		return n.Status().Spaces[0].Updates == len(all)-1
+	testutil.Eventually(t, "the tombstone is in the reserve", fixture.All(all[:2], func(n *fixture.Node) bool {
+		return n.Status().Reserve.Tombstones == 1
 	}))
 }

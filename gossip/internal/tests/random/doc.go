@@ -1,7 +1,8 @@
 // Package random tests whole nodes under random operations and faults. It runs real nodes on memnet
-// in virtual time, and uses only the public API. Its oracle shares no code with the models. Every
-// value, element, event, and addition is an item with a unique number. The history records which
-// write added each item and which writes removed it.
+// in virtual time, and uses only the public API, except that two thirds of the runs have a tiny
+// reserve of tombstones, or none. Its oracle shares no code with the models. Every value, element,
+// event, and addition is an item with a unique number. The history records which write added each
+// item and which writes removed it.
 //
 //	go test -tags long ./gossip/internal/tests/random -run TestRandomNodes -profile retire -rounds 30 -first 7 -args -trace
 //
@@ -21,9 +22,10 @@
 //     These calls may return an error during a fault, but not in a healthy cluster.
 //   - In the slow profile, the same holds for Synced and Sync, and all members know of a Drain that has
 //     returned. Leave must not report a loss while it can reach another node.
-//   - After the faults, all nodes become clean and equal, and collect their tombstones. They show
-//     exactly the items that the history predicts, and so do a new node and a space that is attached
-//     late. Lists and texts keep their order.
+//   - After the faults, all nodes become clean and equal, and collect their tombstones, at the
+//     latest once the removed nodes are retired. They show exactly the items that the history
+//     predicts, and so do a new node and a space that is attached late. Lists and texts keep their
+//     order.
 //
 // A finding is excused only if it meets the conditions of an exception in gossip/design/exceptions.md.
 // All of those conditions are in exceptions_test.go. The flag -v counts the excused findings.

@@ -360,7 +360,8 @@ func (r *groupRun) uncollected() (found []string) {
 		for g, n := range nodes {
 			for _, s := range n.Status().Spaces {
 				if s.Tombstones > 0 {
-					found = append(found, fmt.Sprintf("%s has %d in %s/%s, and waits for %v", h.name, s.Tombstones, g.name, s.Space, n.Status().WaitingFor))
+					found = append(found, fmt.Sprintf("%s has %d in %s/%s, waits for %v, and has the reserve %+v",
+						h.name, s.Tombstones, g.name, s.Space, n.Status().WaitingFor, n.Status().Reserve))
 				}
 			}
 		}

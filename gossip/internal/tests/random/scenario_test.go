@@ -51,7 +51,7 @@ func (c *cluster) play() {
 		return
 	}
 	c.checkCallsAtRest()
-	c.settle(notCollected, c.uncollected)
+	c.settleCollection()
 	c.checkAllOutcomes()
 
 	c.revealHiddenState()
@@ -214,14 +214,31 @@ func (c *cluster) difference() string {
 	return ""
 }
 
-// uncollected describes an attached space that has tombstones, or returns "".
-func (c *cluster) uncollected() string {
+// settleCollection waits until the nodes have collected their tombstones. A reserve may keep some
+// until the machines that no longer run are retired.
+func (c *cluster) settleCollection() {
+	if !c.settle(notCollected, func() string { return c.uncollected(true) }) || c.uncollected(false) == "" {
+		return
+	}
+	c.retireRemoved()
+	c.settle(notCollected, func() string { return c.uncollected(false) })
+}
+
+// uncollected describes a node that has dead updates in its attached spaces, or returns "".
+func (c *cluster) uncollected(ignoresReserve bool) string {
 	for _, n := range c.running {
 		status := n.Status()
+		count := 0
 		for _, s := range status.Spaces {
-			if count := s.Tombstones + s.Expired; count > 0 && n.Model(s.Space) != nil {
-				return fmt.Sprintf("%v has %d in %s, and waits for %q", n, count, s.Space, status.Waiting)
+			if n.Model(s.Space) != nil {
+				count += s.Tombstones + s.Expired
 			}
+		}
+		if ignoresReserve && len(status.Reserve.Nodes) > 0 {
+			count -= status.Reserve.Tombstones
+		}
+		if count > 0 {
+			return fmt.Sprintf("%v has %d, waits for %q, and has the reserve %+v", n, count, status.Waiting, status.Reserve)
 		}
 	}
 	return ""

@@ -60,12 +60,12 @@ func addTombstone(t *testing.T, n *node) {
 	fixture.Must(t, n.data.Delete(t.Context(), "deleted"))
 }
 
-// checkCollects checks whether n collects a new tombstone.
+// checkCollects checks whether n collects a new tombstone, or moves it to its reserve.
 func checkCollects(t *testing.T, n *node, want bool) {
 	t.Helper()
 	addTombstone(t, n)
 	time.Sleep(2 * removeAfter)
-	if got := n.tombstones() == 0; got != want {
+	if got := n.waitingTombstones() == 0; got != want {
 		t.Fatalf("%s collects: %t, want %t: %q", n.name, got, want, n.Status().Waiting)
 	}
 }

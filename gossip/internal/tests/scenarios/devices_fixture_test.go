@@ -71,6 +71,18 @@ func (n *node) tombstones() (total int) {
 	return total
 }
 
+// waitingTombstones is like tombstones, but omits those that the reserve keeps while a node is away.
+func (n *node) waitingTombstones() (total int) {
+	status := n.Status()
+	for _, s := range status.Spaces {
+		total += s.Tombstones
+	}
+	if len(status.Reserve.Nodes) > 0 {
+		total -= status.Reserve.Tombstones
+	}
+	return total
+}
+
 // connect opens a stream. The result cuts it, and waits for both ends.
 func connect(ctx context.Context, server, device *node, serverCfg, deviceCfg gossip.SyncConfig) (cut func()) {
 	here, there := net.Pipe()

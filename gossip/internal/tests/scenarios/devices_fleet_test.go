@@ -26,7 +26,8 @@ const (
 	meanAbsence = time.Hour
 	liveKeys    = 40 // a node deletes a key whenever it shows more
 
-	// maxTombstoneAge bounds a server's tombstones by the number of deletes within that time.
+	// maxTombstoneAge bounds a server's tombstones outside the reserve by the number of deletes within
+	// that time.
 	maxTombstoneAge = time.Hour
 )
 
@@ -116,8 +117,8 @@ func serve(t *testing.T, o *oracle, servers []*node, end time.Time) {
 			server := servers[i%len(servers)]
 			o.change(t, server)
 
-			held := server.tombstones()
-			peak = max(peak, held)
+			held := server.waitingTombstones()
+			peak = max(peak, server.tombstones())
 			if limit := o.recentDeletes(); held > limit && !t.Failed() {
 				t.Errorf("hour %d: %s holds %d tombstones, want at most %d: %q", hour, server.name, held, limit, server.Status().Waiting)
 			}

@@ -51,6 +51,8 @@ func TestWrappedMapMissesDelete(t *testing.T) {
 		c.Partition([]string{"away"})
 		fixture.Must(t, servers[0].notes.Delete(t.Context(), "deleted"))
 		time.Sleep(15 * time.Minute)
+		fixture.Must(t, servers[0].Retire(t.Context(), "away")) // ends the reserve
+		time.Sleep(time.Minute)
 		c.Heal()
 		c.Agree()
 

@@ -42,6 +42,7 @@ func (tr *transfer) start(name string) *fixture.Node {
 	return fixture.Start(tr.t, tr.net, name, func(cfg *gossip.Config) {
 		cfg.RemoveAfter = removeAfter
 		cfg.ExcludeAfter = excludeAfter
+		fixture.NoReserve(cfg) // so that a node that misses deletes needs a repair
 	})
 }
 

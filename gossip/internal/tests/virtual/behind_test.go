@@ -44,7 +44,7 @@ func startScripted(t *testing.T, net *memnet.Network, name string, opts ...fixtu
 			c.Sync = gossip.SyncNever
 		}
 	}
-	p := &scriptedNode{Node: fixture.Start(t, net, name, append(opts, smallWindow, collectSoon, noSync)...)}
+	p := &scriptedNode{Node: fixture.Start(t, net, name, append(opts, smallWindow, collectSoon, fixture.NoReserve, noSync)...)}
 	for _, h := range []model.Handle{&p.counter, &p.set, &p.register, &p.log, &p.list, &p.text, &p.presence, &p.services} {
 		fixture.Must(t, p.Attach(h.(model.Typed).Type(), h))
 	}

@@ -208,7 +208,7 @@ func awaitEach(t *testing.T, all []*fixture.Node, problem func(*fixture.Node) st
 	}
 }
 
-// awaitCollection waits until the nodes are clean and hold no tombstones.
+// awaitCollection waits until the nodes are clean, and hold no tombstones except for absent nodes.
 func awaitCollection(t *testing.T, all ...*fixture.Node) {
 	t.Helper()
 	awaitEach(t, all, func(p *fixture.Node) string {
@@ -280,7 +280,7 @@ func TestDeletesSurviveShiftingPartitions(t *testing.T) {
 				net, random, ledger := delayedNetwork(seed), rand.New(rand.NewSource(seed)), keyLedger{}
 				var all []*fixture.Node
 				for _, name := range []string{"a", "b", "c", "d", "e"} {
-					all = append(all, fixture.Start(t, net, name, collectQuickly, func(c *gossip.Config) { c.Seed = random.Int63() }))
+					all = append(all, fixture.Start(t, net, name, collectQuickly, fixture.NoReserve, func(c *gossip.Config) { c.Seed = random.Int63() }))
 				}
 				anyNode := func() *fixture.Node { return all[random.Intn(len(all))] }
 				for i := range len(minorities)*steps + 20 {
@@ -336,7 +336,7 @@ func restartOutOfOrder(t *testing.T, seed int64, busy bool) {
 		}
 	}
 	open := func(name string) *fixture.Node {
-		p := fixture.Start(t, net, name, collectQuickly, fixture.Dir(dirs[name]), func(c *gossip.Config) { c.Seed = random.Int63() })
+		p := fixture.Start(t, net, name, collectQuickly, fixture.NoReserve, fixture.Dir(dirs[name]), func(c *gossip.Config) { c.Seed = random.Int63() })
 		running = append(running, p)
 		return p
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
-// A member that is alive but receives nothing cannot make the others keep tombstones for much longer than RemoveAfter.
+// A member that is alive but receives nothing cannot make the others keep more than their reserves
+// for much longer than RemoveAfter.
 func TestHoldForDeafMember(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newHoldCluster(t, "abc")
@@ -23,8 +24,14 @@ func TestHoldForDeafMember(t *testing.T) {
 			t.Errorf("before RemoveAfter, a has %d tombstones, want all %d", left, all)
 		}
 		time.Sleep(time.Minute)
-		if left := tombstones(c.nodes["a"]); left > 0 {
-			t.Errorf("a minute after RemoveAfter, a still has %d tombstones", left)
+		r := c.nodes["a"].Status().Reserve
+		if left := tombstones(c.nodes["a"]); left != r.Tombstones || r.Bytes > r.MaxBytes {
+			t.Errorf("a minute after RemoveAfter, a has %d tombstones, want only those of the reserve %+v", left, r)
 		}
+
+		c.net.ResetLink("a", "c")
+		c.net.ResetLink("b", "c")
+		time.Sleep(time.Minute)
+		c.mustOnlyReserveFor("a")
 	})
 }

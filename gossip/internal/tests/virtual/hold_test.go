@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -75,14 +76,25 @@ func (c *holdCluster) mustStayDeleted() {
 	}
 }
 
-// mustCollectSoon checks that nothing holds back a new tombstone.
-func (c *holdCluster) mustCollectSoon(name string) {
+// mustCollectSoon checks that nothing holds back a new tombstone, and then calls mustOnlyReserveFor.
+func (c *holdCluster) mustCollectSoon(name string, away ...string) {
+	c.t.Helper()
+	c.nodes[name].Delete(c.t, "probe")
+	time.Sleep(time.Minute)
+	c.mustOnlyReserveFor(name, away...)
+}
+
+// mustOnlyReserveFor checks that a node has tombstones only in its reserve, and only if some nodes
+// are away.
+func (c *holdCluster) mustOnlyReserveFor(name string, away ...string) {
 	c.t.Helper()
 	n := c.nodes[name]
-	n.Delete(c.t, "probe")
-	time.Sleep(time.Minute)
-	if left := tombstones(n); left > 0 {
-		c.t.Errorf("%s still has %d tombstones: %q", name, left, n.Status().Waiting)
+	s := n.Status()
+	if !collected(n) {
+		c.t.Errorf("%s still has %d tombstones, of which %d are in the reserve: %q", name, tombstones(n), s.Reserve.Tombstones, s.Waiting)
+	}
+	if !slices.Equal(s.Reserve.Nodes, away) || (s.Reserve.Tombstones > 0) != (len(away) > 0) {
+		c.t.Errorf("%s has the reserve %+v, want tombstones for %q", name, s.Reserve, away)
 	}
 }
 
@@ -152,12 +164,15 @@ func TestHoldOutlastsRestartOfAllOthers(t *testing.T) {
 	})
 }
 
-// The hold ends on a process that knows of the failure only from others.
+// The hold ends on a process that knows of the failure only from others. The reserve takes over,
+// unless the node is retired.
 func TestHoldEnds(t *testing.T) {
 	for name, end := range map[string]func(*holdCluster){
 		"after RemoveAfter": func(c *holdCluster) {
 			c.deploy("a", "b")
 			time.Sleep(defaultRemoveAfter)
+			c.mustCollectSoon("a", "c")
+			fixture.Must(c.t, c.nodes["a"].Retire(c.t.Context(), "c"))
 		},
 		"retired before the deploy": func(c *holdCluster) {
 			fixture.Must(c.t, c.nodes["a"].Retire(c.t.Context(), "c"))
@@ -189,7 +204,7 @@ func TestNoHoldAfterForcedExclusion(t *testing.T) {
 		c.net.Crash("c")
 		time.Sleep(defaultRemoveAfter + time.Minute)
 		c.start("d")
-		c.mustCollectSoon("d")
+		c.mustCollectSoon("d", "b", "c")
 	})
 }
 
@@ -203,11 +218,11 @@ func TestNoHoldForNodeThatLeftWithoutHandoff(t *testing.T) {
 		defer n.Close()
 		fixture.Must(t, n.Synced(t.Context()))
 		fixture.Must(t, endpoint.Close(t.Context())) // announces the departure, but retires nothing
-		c.mustCollectSoon("a")
+		c.mustCollectSoon("a", "c")
 	})
 }
 
-// A node that never synced cannot make the others keep more than Config.DeadMargin.
+// A node that never synced cannot make the others keep more than their reserves.
 func TestNoHoldForNodeThatNeverSynced(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newHoldCluster(t, "ab")
@@ -223,9 +238,7 @@ func TestNoHoldForNodeThatNeverSynced(t *testing.T) {
 		}
 		c.fillWithTombstones("a")
 		time.Sleep(time.Minute)
-		if left := tombstones(c.nodes["a"]); left > 0 {
-			t.Errorf("a still has %d tombstones: %q", left, c.nodes["a"].Status().Waiting)
-		}
+		c.mustOnlyReserveFor("a", "c")
 	})
 }
 

@@ -34,6 +34,7 @@ func checkLateWrites(t *testing.T, cases []lateWriteCase) {
 				c := newHoldCluster(t, "abc", func(cfg *gossip.Config) {
 					if cfg.Name == "a" {
 						cfg.RemoveAfter = 10 * time.Second
+						fixture.NoReserve(cfg)
 					}
 					if tt.hasRules {
 						fixture.Signed(cfg)

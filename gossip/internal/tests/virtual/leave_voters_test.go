@@ -36,10 +36,10 @@ func leaveLate(t *testing.T, timeout time.Duration, nodes ...*fixture.Node) {
 }
 
 // startWriters starts the nodes n0, n1, and so on. Each writes its name as a key, which all receive.
-func (l keyLedger) startWriters(t *testing.T, net *memnet.Network, count int) (all []*fixture.Node) {
+func (l keyLedger) startWriters(t *testing.T, net *memnet.Network, count int, opts ...fixture.Option) (all []*fixture.Node) {
 	t.Helper()
 	for i := range count {
-		p := fixture.Start(t, net, fmt.Sprint("n", i), collectQuickly)
+		p := fixture.Start(t, net, fmt.Sprint("n", i), append(opts, collectQuickly)...)
 		l.set(t, p, p.Name)
 		all = append(all, p)
 	}
@@ -189,9 +189,9 @@ func TestRestartAfterLateLeaveRestoresMajority(t *testing.T) {
 func TestLateLeaveKeepsCollectedDelete(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, ledger, dir := delayedNetwork(0), keyLedger{}, fixture.Dir(t.TempDir())
-		all := ledger.startWriters(t, net, 2)
+		all := ledger.startWriters(t, net, 2, fixture.NoReserve)
 		stale, other := all[0], all[1]
-		informed := fixture.Start(t, net, "informed", collectQuickly, dir)
+		informed := fixture.Start(t, net, "informed", collectQuickly, fixture.NoReserve, dir)
 		ledger.settle(t, stale, other, informed)
 		net.Partition([]string{stale.Name})
 		ledger.delete(t, informed, "n0")
@@ -209,7 +209,7 @@ func TestLateLeaveKeepsCollectedDelete(t *testing.T) {
 		if stale.Status().Clean {
 			t.Error("a clean node shows the deleted key")
 		}
-		ledger.settle(t, stale, fixture.Start(t, net, "informed", collectQuickly, dir))
+		ledger.settle(t, stale, fixture.Start(t, net, "informed", collectQuickly, fixture.NoReserve, dir))
 	})
 }
 

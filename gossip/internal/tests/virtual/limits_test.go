@@ -19,7 +19,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
-func limitOfTen(c *gossip.Config) { testhook.SetMaxReplicas(c, 10) }
+func limitOfTen(c *gossip.Config) { testhook.LimitsOf(c).MaxReplicas = 10 }
 
 func used(p *fixture.Node, name string) int {
 	limits := p.Status().Limits

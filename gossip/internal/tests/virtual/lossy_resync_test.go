@@ -15,7 +15,7 @@ import (
 func TestResyncOnLossyLinks(t *testing.T) {
 	const keys = 20_000
 	bubble.Test(t, func(t *testing.T) {
-		c := newHoldCluster(t, "abc", collectQuickly)
+		c := newHoldCluster(t, "abc", collectQuickly, fixture.NoReserve)
 		a, returning := c.nodes["a"], c.nodes["c"]
 		for i := range keys {
 			a.Set(t, fmt.Sprint(i), "v")

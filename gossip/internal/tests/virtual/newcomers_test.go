@@ -60,13 +60,12 @@ func (c *voterCluster) crashCanaries(count int, lifetime time.Duration, opts ...
 	}
 }
 
-// collects reports whether n drops a new tombstone within three minutes.
+// collects reports whether n drops a new tombstone, or moves it to its reserve, within three minutes.
 func (c *voterCluster) collects(n *fixture.Node) bool {
-	before := n.Status().Stats.Collected
 	n.Set(c.t, "probe", "v")
 	n.Delete(c.t, "probe")
 	time.Sleep(3 * time.Minute)
-	return n.Status().Stats.Collected > before
+	return collected(n)
 }
 
 // Processes that crash before they have synced don't cost the majority, not even that of nodes that start later.

@@ -3,6 +3,7 @@ package virtual
 import (
 	"flag"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -15,7 +16,7 @@ import (
 var writeHolds = flag.String("write-holds", "", "record a tombstone held for a failed member in the new file testdata/NAME.zip")
 
 // The current code reads the failure times that earlier releases stored. It holds tombstones for
-// RemoveAfter from the failure, rather than from its own start.
+// RemoveAfter from the failure, rather than from its own start, and then moves them to the reserve.
 func TestHoldsOfReleases(t *testing.T) {
 	if *writeHolds != "" {
 		bubble.Test(t, recordHold)
@@ -27,13 +28,19 @@ func TestHoldsOfReleases(t *testing.T) {
 				a, _ := startHoldingNodes(t, memnet.New(memnet.Config{}), fixture.Unpack(t, name))
 
 				time.Sleep(2 * time.Minute)
-				if got := a.Status().Stats.Collected; got != 0 {
-					t.Errorf("9 minutes after the failure, %d tombstones are collected, want 0", got)
+				if tombstones(a) != 1 || collected(a) {
+					t.Errorf("9 minutes after the failure, a has %d tombstones and the reserve %+v, want one that is held", tombstones(a), a.Status().Reserve)
 				}
 
 				time.Sleep(5 * time.Minute)
+				if got := a.Status().Reserve; got.Tombstones != 1 || !slices.Equal(got.Nodes, []string{"c"}) {
+					t.Errorf("14 minutes after the failure, the reserve is %+v, want one tombstone for c", got)
+				}
+
+				fixture.Must(t, a.Retire(t.Context(), "c"))
+				time.Sleep(time.Minute)
 				if got := a.Status().Stats.Collected; got != 1 {
-					t.Errorf("14 minutes after the failure, %d tombstones are collected, want 1", got)
+					t.Errorf("after Retire, %d tombstones are collected, want 1", got)
 				}
 				fixture.CheckInvariants(t, a)
 			})

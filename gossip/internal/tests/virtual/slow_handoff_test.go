@@ -22,11 +22,11 @@ func TestLeaveThatNeedsSlowResync(t *testing.T) {
 				net := memnet.New(memnet.Config{})
 				var staying []*fixture.Node
 				for _, name := range []string{"a", "b", "c"} {
-					staying = append(staying, fixture.Start(t, net, name, collectSoon))
+					staying = append(staying, fixture.Start(t, net, name, collectSoon, fixture.NoReserve))
 				}
 				a := staying[0]
-				gone := fixture.Start(t, net, "gone", collectSoon)
-				leaver := fixture.Start(t, net, "leaver", collectSoon)
+				gone := fixture.Start(t, net, "gone", collectSoon, fixture.NoReserve)
+				leaver := fixture.Start(t, net, "leaver", collectSoon, fixture.NoReserve)
 				gone.Set(t, "deleted", "v")
 				fixture.Eventually(t, time.Minute, "the key arrives", fixture.Agree(a, gone, leaver))
 

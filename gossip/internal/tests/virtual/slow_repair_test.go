@@ -26,7 +26,7 @@ import (
 
 // missDeletes runs a node b until it has the keys of a, and deletes four of every n keys while it
 // is away. With fewer deletes, a resync would not list the range. It returns the option with which
-// b restarts.
+// b restarts. Node a must have no reserve.
 func missDeletes(t *testing.T, net *memnet.Network, a *fixture.Node, keys, n int) fixture.Option {
 	t.Helper()
 	for i := range keys {
@@ -41,7 +41,7 @@ func missDeletes(t *testing.T, net *memnet.Network, a *fixture.Node, keys, n int
 			a.Delete(t, fmt.Sprint(i+j))
 		}
 	}
-	fixture.Eventually(t, time.Hour, "the tombstones are collected", func() bool { return collected(a) })
+	fixture.Eventually(t, time.Hour, "the tombstones are collected", func() bool { return collected(a) && a.Status().Reserve.Tombstones == 0 })
 	return dir
 }
 
@@ -52,7 +52,7 @@ func TestRepairOverlapsRequests(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				net := memnet.New(memnet.Config{})
-				a := fixture.Start(t, net, "a")
+				a := fixture.Start(t, net, "a", fixture.NoReserve)
 				for i := range tt.spaces {
 					var m model.Map[string]
 					fixture.Must(t, a.Attach(fmt.Sprint("space", i), &m))
@@ -95,7 +95,7 @@ func (d *listDropper) Send(to string, ch transport.Channel, msg []byte) error {
 func TestSyncedReportsFailingRepair(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, dropper := memnet.New(memnet.Config{}), new(listDropper)
-		a := fixture.Start(t, net, "a", dropper.use)
+		a := fixture.Start(t, net, "a", dropper.use, fixture.NoReserve)
 		b := fixture.Start(t, net, "b", missDeletes(t, net, a, 10, 5))
 		if err := b.Synced(within(t, 2*time.Minute)); !errors.Is(err, gossip.ErrStalled) || b.Status().Synced {
 			t.Fatalf("Synced = %v, and Status.Synced = %t; want ErrStalled and false", err, b.Status().Synced)
@@ -135,8 +135,8 @@ func copyWithoutLists(to io.Writer, from io.Reader) error {
 func TestSyncReportsFailingRepair(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		network := memnet.New(memnet.Config{})
-		a, _ := fixture.Start(t, network, "a", collectSoon), fixture.Start(t, network, "b", collectSoon)
-		edge := fixture.StartAlone(t, "edge", collectSoon)
+		a, _ := fixture.Start(t, network, "a", collectSoon, fixture.NoReserve), fixture.Start(t, network, "b", collectSoon, fixture.NoReserve)
+		edge := fixture.StartAlone(t, "edge", collectSoon, fixture.NoReserve)
 		setSparseKeys(t, a)
 		errs, _ := syncBoth(t.Context(), a, edge, gossip.SyncConfig{})
 		awaitSync(t, errs)
@@ -168,7 +168,7 @@ func TestSyncReportsFailingRepair(t *testing.T) {
 func TestTwoLeaveDuringSlowRepair(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
-		a, c := fixture.Start(t, net, "a"), fixture.Start(t, net, "c")
+		a, c := fixture.Start(t, net, "a", fixture.NoReserve), fixture.Start(t, net, "c", fixture.NoReserve)
 		dir := missDeletes(t, net, a, 30_000, 200)
 		fixture.Eventually(t, time.Hour, "c has collected too", func() bool { return collected(c) })
 		time.Sleep(time.Minute) // until no earlier transfer can explain a delay
@@ -187,9 +187,9 @@ func TestTwoLeaveDuringSlowRepair(t *testing.T) {
 func TestRepairingNodesDoNotVote(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
-		a := fixture.Start(t, net, "a", collectSoon, new(listDropper).use)
-		b, c := fixture.Start(t, net, "b", collectSoon), fixture.Start(t, net, "c", collectSoon)
-		x, y := fixture.Start(t, net, "x", collectSoon), fixture.Start(t, net, "y", collectSoon)
+		a := fixture.Start(t, net, "a", collectSoon, fixture.NoReserve, new(listDropper).use)
+		b, c := fixture.Start(t, net, "b", collectSoon, fixture.NoReserve), fixture.Start(t, net, "c", collectSoon, fixture.NoReserve)
+		x, y := fixture.Start(t, net, "x", collectSoon, fixture.NoReserve), fixture.Start(t, net, "y", collectSoon, fixture.NoReserve)
 		setValues(t, a, 5, 1)
 		fixture.Eventually(t, time.Minute, "all have the keys", fixture.HaveLen(5, b, c, x, y))
 		net.Partition([]string{"x", "y"})

@@ -42,7 +42,7 @@ func deleteSparsely(t *testing.T, p *fixture.Node) {
 func TestSyncedWaitsForSlowResync(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, dir := memnet.New(memnet.Config{}), fixture.Dir(t.TempDir())
-		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b", dir)
+		a, b := fixture.Start(t, net, "a", fixture.NoReserve), fixture.Start(t, net, "b", dir)
 		setSparseKeys(t, a)
 		fixture.Eventually(t, time.Minute, "b has the keys", fixture.Agree(a, b))
 		fixture.Must(t, b.Leave(t.Context()))
@@ -62,8 +62,8 @@ func TestSyncedWaitsForSlowResync(t *testing.T) {
 func TestSyncWaitsForSlowResync(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
-		a, _ := fixture.Start(t, net, "a", collectSoon), fixture.Start(t, net, "b", collectSoon)
-		edge := fixture.StartAlone(t, "edge", collectSoon)
+		a, _ := fixture.Start(t, net, "a", collectSoon, fixture.NoReserve), fixture.Start(t, net, "b", collectSoon, fixture.NoReserve)
+		edge := fixture.StartAlone(t, "edge", collectSoon, fixture.NoReserve)
 		setSparseKeys(t, a)
 		errs, _ := syncBoth(t.Context(), a, edge, gossip.SyncConfig{})
 		awaitSync(t, errs)

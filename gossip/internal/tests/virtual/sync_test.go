@@ -186,7 +186,8 @@ func TestSyncLive(t *testing.T) {
 func TestSyncAfterLongAbsence(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
-		a, b, c := fixture.Start(t, net, "a", collectSoon), fixture.Start(t, net, "b", collectSoon), fixture.Start(t, net, "c", collectSoon)
+		start := func(name string) *fixture.Node { return fixture.Start(t, net, name, collectSoon, fixture.NoReserve) }
+		a, b, c := start("a"), start("b"), start("c")
 		away := fixture.StartAlone(t, "away", collectSoon)
 		away.Set(t, "its", "v")
 		a.Set(t, "deleted", "v")

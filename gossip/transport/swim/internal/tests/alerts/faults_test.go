@@ -425,7 +425,7 @@ func fullSpace(w *world) {
 func manyIncarnations(w *world) {
 	const limit = 20
 	cfg := checklist
-	nodehook.SetMaxReplicas(&cfg, limit)
+	nodehook.LimitsOf(&cfg).MaxReplicas = limit
 	c := w.ordinary(cfg)
 	time.Sleep(brief)
 
