@@ -64,10 +64,10 @@ func (op *operator) playAbsence() {
 }
 
 // idleTime returns the length of an idle period. Running servers make virtual time expensive, so
-// hours are rare, and days come from shutDown.
+// hours are rare and only for small clusters, and days come from shutDown.
 func (op *operator) idleTime() time.Duration {
 	most := 2 * time.Minute
-	if op.oneIn(50) {
+	if op.oneIn(50) && op.size <= 5 {
 		most = 4 * time.Hour
 	}
 	return minIdle + time.Duration(op.rand.Int64N(int64(most)))
