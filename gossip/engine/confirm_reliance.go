@@ -77,6 +77,12 @@ func (e *Engine) CoverRelied(now time.Time) (out Output, ok bool) {
 	return out, true
 }
 
+// HasUnpublishedPlaceholder reports whether [Engine.CoverRelied] has used a version that no peer is
+// known to have. That version has no data, but a token may name it.
+func (e *Engine) HasUnpublishedPlaceholder() bool {
+	return e.state.LatestPlaceholder() > e.incarnation.published
+}
+
 func (e *Engine) issuePlaceholders(out *Output) {
 	self := e.state.Lookup(e.state.Self)
 	e.broadcast.markFresh(self, out)

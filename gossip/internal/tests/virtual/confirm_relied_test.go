@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -374,11 +376,13 @@ func TestRelianceSurvivesRestart(t *testing.T) {
 	})
 }
 
+var closeAndLeave = map[string]func(*gossip.Node) error{
+	"Close": (*gossip.Node).Close,
+	"Leave": func(n *gossip.Node) error { return n.Leave(context.Background()) },
+}
+
 func TestRelianceOfStoppingNode(t *testing.T) {
-	for name, stop := range map[string]func(*gossip.Node) error{
-		"Close": (*gossip.Node).Close,
-		"Leave": func(n *gossip.Node) error { return n.Leave(context.Background()) },
-	} {
+	for name, stop := range closeAndLeave {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				net := memnet.New(memnet.Config{})
@@ -393,6 +397,44 @@ func TestRelianceOfStoppingNode(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A device that has never written still delivers the versions that its tokens name.
+func TestRelianceOfStoppingDevice(t *testing.T) {
+	for name, stop := range closeAndLeave {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				server, device := fixture.StartAlone(t, "server"), fixture.StartAlone(t, "device")
+				server.Set(t, "k", "v")
+				near, far := net.Pipe()
+				var streams sync.WaitGroup // their results depend on how the device stops
+				defer streams.Wait()
+				defer near.Close()
+				streams.Go(func() { _ = server.Sync(t.Context(), far, gossip.SyncConfig{Live: true, Client: true}) })
+				streams.Go(func() { _ = device.Sync(t.Context(), near, gossip.SyncConfig{Live: true}) })
+				time.Sleep(time.Minute) // once rounds are rare, only the stop causes an exchange
+
+				relyOnSpace(t, &device.Map)
+				token := device.Token()
+				fixture.Must(t, stop(device.Node))
+				fixture.Must(t, server.Await(within(t, time.Minute), token))
+			})
+		})
+	}
+}
+
+func TestRelianceIsNotALostWrite(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		server, device := fixture.StartAlone(t, "server"), fixture.StartAlone(t, "device")
+		server.Set(t, "k", "v")
+		visitAsClient(t, device, server)
+
+		relyOnSpace(t, &device.Map)
+		device.Token()
+		if err := device.Close(); err != nil {
+			t.Errorf("Close = %v, although the offline device has written nothing", err)
+		}
+	})
 }
 
 // The members retire b while it is cut off, so its versions since then don't count.
