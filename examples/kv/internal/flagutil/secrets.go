@@ -37,8 +37,9 @@ func Parse(fs *flag.FlagSet, args []string) error {
 	return errors.New("an argument begins with -, but is not a flag")
 }
 
-// encodedSecret matches the usual forms of keys and generated tokens: hex, and padded base64.
-var encodedSecret = regexp.MustCompile(`^((0x)?[0-9a-fA-F]{32,}|[A-Za-z0-9+/_-]{22,}==?)$`)
+// encodedSecret matches the usual forms of keys and generated tokens: hex, and padded base64. They
+// may have been pasted along with their variable, as in KV_TOKEN=.
+var encodedSecret = regexp.MustCompile(`^(KV_[A-Z_]+=)?((0x)?[0-9a-fA-F]{32,}|[A-Za-z0-9+/_-]{22,}==?)$`)
 
 // CheckNoSecret returns an error if text looks like a key or a token, and names no file.
 func CheckNoSecret(text string) error {
