@@ -78,6 +78,7 @@ func TestExportAndImport(t *testing.T) {
 		t.Errorf("import of a backup printed %q, want 1 key and 6 skipped", got)
 	}
 	c := startDaemon(t, "c", "-cluster", "other", "-data", t.TempDir(), "-restore", file)
+	file = filepath.Join(t.TempDir(), "keys.jsonl")
 	if got := c.mustRun("export", file); got != "exported keys=7\n" {
 		t.Errorf("export to a file printed %q, want 7 keys", got)
 	}

@@ -20,19 +20,22 @@ import (
 const maxEmptyBackup = 4 << 20
 
 // checkNoLoss fails if replacing the file name with the file next would lose data that the daemon
-// has never had, as after a restart on an empty volume.
+// has never had, as after a restart on an empty volume, or would turn a backup into an export.
 func (c *caller) checkNoLoss(ctx context.Context, name, next string) error {
 	saved, err := historyOf(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+	wasBackup := err == nil
 	var fresh gossip.History
-	if err == nil {
+	if wasBackup {
 		fresh, err = historyOf(next)
 	}
 
 	switch {
-	case errors.Is(err, gossip.ErrDamaged): // one of the files is not a backup
+	case errors.Is(err, gossip.ErrDamaged) && wasBackup:
+		return fmt.Errorf("keeping %s, because it is a backup, and -restore cannot read an export; use kv backup, or name a new file", name)
+	case errors.Is(err, gossip.ErrDamaged):
 		return c.checkNotEmptied(ctx, name, next)
 	case err != nil:
 		return fmt.Errorf("keeping %s, because it cannot be compared with the new file: %w", name, err)

@@ -131,6 +131,23 @@ func TestFileWithKeysIsKept(t *testing.T) {
 	}
 }
 
+func TestExportKeepsBackup(t *testing.T) {
+	t.Parallel()
+	url := serve(t)
+	file := filepath.Join(t.TempDir(), "kv.backup")
+	mustRun(t, url, "put", "saved", "v")
+	mustRun(t, url, "backup", file)
+	before := readFile(t, file)
+
+	_, stderr, code := runCommand(t, "export", "-http", url, file)
+	if code != 1 || !strings.Contains(stderr, "it is a backup") {
+		t.Errorf("kv export: status %d, %q; want a refusal", code, stderr)
+	}
+	if readFile(t, file) != before {
+		t.Error("kv export replaced the backup")
+	}
+}
+
 func readFile(t *testing.T, name string) string {
 	t.Helper()
 	b, err := os.ReadFile(name)
