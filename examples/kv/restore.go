@@ -77,7 +77,8 @@ func checkDir(cfg gossip.Config, stored gossip.History, name string) error {
 			"unless another daemon has them, restore into an empty directory")
 	default:
 		return invalid(fmt.Errorf("%s already contains data, and lacks writes that are in the backup: "+
-			"omit -restore to keep using it, or set -data to an empty directory", cfg.Dir))
+			"omit -restore to keep using it, or set -data to an empty directory; "+
+			"to keep the writes of both, omit -restore here, and let a temporary daemon restore the backup and join", cfg.Dir))
 	}
 	return nil
 }
