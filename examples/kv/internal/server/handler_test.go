@@ -222,6 +222,7 @@ func TestIgnoredInputIsLogged(t *testing.T) {
 		{"GET /v1/kv/k?confirm=2", "", 200, "input=confirm"},
 		{"DELETE /v1/kv/k?ttl=1s", "", 400, ""},
 		{"GET /v1/kv?prefx=k", "", 200, "input=prefx"},
+		{"GET /v1/kv?secret0123456789abcdef0123456789", "", 200, "input=[redacted]"},
 		{"GET /v1/status?json", "", 200, "input=json"},
 		{"GET /healthz?a=%zz", "", 200, "malformed"},
 		{"POST /v1/members/b/retire?force", "", 404, "input=force"},

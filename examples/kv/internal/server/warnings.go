@@ -69,10 +69,19 @@ func (iw *inputWarner) checkEncoding(r *http.Request, route string) {
 
 func (iw *inputWarner) warn(r *http.Request, w warning) {
 	w.route, w.name = fmt.Sprintf("%.64s", w.route), fmt.Sprintf("%.64s", w.name)
-	if iw.admit(w) {
-		iw.log.Warn(w.message, "input", w.name, "route", w.route, "client", r.RemoteAddr)
+	if !iw.admit(w) {
+		return
 	}
+
+	shown := w.name
+	if len(shown) > maxShownName {
+		shown = "[redacted]"
+	}
+	iw.log.Warn(w.message, "input", shown, "route", w.route, "client", r.RemoteAddr)
 }
+
+// maxShownName is the length of the longest name in a warning. A longer one may be a misplaced token.
+const maxShownName = 20
 
 // admit reports whether the rate limit allows w to be logged.
 func (iw *inputWarner) admit(w warning) bool {
