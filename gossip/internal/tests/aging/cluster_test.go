@@ -138,12 +138,19 @@ func (c *cluster) age() {
 	}
 }
 
-// intervals returns a configuration that has only the gossip intervals of a new process.
-func (c *cluster) intervals() gossip.Config {
+// baseConfig returns the settings that a new process shares with its groups.
+func (c *cluster) baseConfig() (cfg gossip.Config) {
 	if c.fewRounds {
-		return gossip.Config{MinInterval: 500 * time.Millisecond, Interval: 2 * time.Second}
+		cfg.MinInterval = 500 * time.Millisecond
+		cfg.Interval = 2 * time.Second
 	}
-	return gossip.Config{}
+
+	// A process that crashes under a new name stays away. The reserve would grow up to its own
+	// limit, and hide other growth.
+	if !c.scenario.stable {
+		fixture.NoReserve(&cfg)
+	}
+	return cfg
 }
 
 type deployKind int

@@ -68,7 +68,7 @@ func (c *cluster) start(name string) *process {
 func (c *cluster) startNode(p *process, logger *slog.Logger) {
 	end, err := c.network.join(p.name)
 	c.must("join the network", err)
-	cfg := c.intervals()
+	cfg := c.baseConfig()
 	cfg.Name = p.name
 	cfg.Transport = end
 	cfg.Logger = logger
@@ -97,7 +97,7 @@ func (c *cluster) joinGroup(p *process, logger *slog.Logger) {
 	var err error
 	p.host, err = group.OpenWith(c.t.Context(), p.node, cfg)
 	c.must("group.OpenWith", err)
-	p.group, err = p.host.Join(c.t.Context(), "all", group.Config{Stored: c.scenario.stable, Node: c.intervals()})
+	p.group, err = p.host.Join(c.t.Context(), "all", group.Config{Stored: c.scenario.stable, Node: c.baseConfig()})
 	c.must("Join of the group", err)
 	c.must("Attach in the group", p.group.Attach("grouped", &p.grouped))
 	c.must("Attach in the group", p.group.Attach("services", &p.groupServices))
@@ -108,7 +108,7 @@ func (c *cluster) joinGroup(p *process, logger *slog.Logger) {
 func (c *cluster) runJob() {
 	var copies []*group.Group
 	for _, p := range c.live[:2] {
-		g, err := p.host.Join(c.t.Context(), fmt.Sprintf("job-%06d", c.starts), group.Config{Stored: c.scenario.stable, Node: c.intervals()})
+		g, err := p.host.Join(c.t.Context(), fmt.Sprintf("job-%06d", c.starts), group.Config{Stored: c.scenario.stable, Node: c.baseConfig()})
 		c.must("Join of a job", err)
 		var results model.Map[bool]
 		c.must("Attach in a job", g.Attach("results", &results))

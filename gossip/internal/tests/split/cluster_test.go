@@ -38,6 +38,10 @@ type cluster struct {
 	sides   [][]*node  // the running nodes
 	names   [][]string // all names that each side has used
 	isSplit bool
+
+	// hasReserve turns the reserve of tombstones on. Without it, both sides drop all of theirs, which
+	// makes the merge harder.
+	hasReserve bool
 }
 
 // A node is a process with every kind of data.
@@ -57,10 +61,16 @@ type node struct {
 }
 
 func newCluster(t *testing.T, stored bool, sizes ...int) *cluster {
-	c := &cluster{
-		t: t, net: memnet.New(memnet.Config{RemoveAfter: removeAfter}), dir: t.TempDir(), stored: stored,
-		sides: make([][]*node, len(sizes)), names: make([][]string, len(sizes)),
-	}
+	return (&cluster{t: t, stored: stored}).startSides(sizes...)
+}
+
+// startSides starts the first nodes of each side, and returns c.
+func (c *cluster) startSides(sizes ...int) *cluster {
+	c.net = memnet.New(memnet.Config{RemoveAfter: removeAfter})
+	c.dir = c.t.TempDir()
+	c.sides = make([][]*node, len(sizes))
+	c.names = make([][]string, len(sizes))
+
 	for side, size := range sizes {
 		for range size {
 			c.add(side)
@@ -105,13 +115,16 @@ func (c *cluster) start(side int, name string) *node {
 		if c.stored {
 			cfg.Dir = filepath.Join(c.dir, name, "node")
 		}
+		c.setReserve(cfg)
 	}).Node
 	c.must(n.Synced(ctx))
 
 	var err error
 	n.host, err = group.OpenWith(ctx, n.Node, group.HostConfig{Dir: filepath.Join(c.dir, name, "groups"), RemoveAfter: removeAfter})
 	c.must(err)
-	n.group, err = n.host.Join(ctx, "g", group.Config{Stored: c.stored})
+	groupConfig := group.Config{Stored: c.stored}
+	c.setReserve(&groupConfig.Node)
+	n.group, err = n.host.Join(ctx, "g", groupConfig)
 	c.must(err)
 	n.blobs, err = blob.Open(ctx, n.Node, blob.Config{Dir: filepath.Join(c.dir, name, "blobs"), KeepUnpinned: removeAfter})
 	c.must(err)
@@ -129,6 +142,12 @@ func (c *cluster) start(side int, name string) *node {
 	c.sides[side] = append(c.sides[side], n)
 	time.Sleep(time.Second)
 	return n
+}
+
+func (c *cluster) setReserve(cfg *gossip.Config) {
+	if !c.hasReserve {
+		fixture.NoReserve(cfg)
+	}
 }
 
 func (n *node) close() {

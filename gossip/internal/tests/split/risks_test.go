@@ -28,7 +28,34 @@ func inEachRole(t *testing.T, script func(c *cluster, a, b *node)) {
 	}
 }
 
-// A collected delete cannot remove a write that it has not seen, even an earlier one.
+// Each side keeps its deletes in a reserve for the side that it has excluded.
+func TestDeleteWinsOverExcludedSide(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		c := (&cluster{t: t, hasReserve: true}).startSides(1, 2)
+		a, b := c.sides[0][0], c.sides[1][0]
+		c.put(a, b.name)
+		c.put(b, a.name)
+		time.Sleep(time.Second)
+
+		c.split()
+		c.put(a, b.name)
+		c.put(b, a.name)
+		time.Sleep(time.Second)
+		c.remove(a, a.name)
+		c.remove(b, b.name)
+		c.settle()
+		c.heal()
+
+		for _, kind := range []string{"map", "group"} {
+			if got := a.bags[kind].items(c.ctx()); len(got) > 0 {
+				t.Errorf("the %s has %q, want no keys", kind, got)
+			}
+		}
+	})
+}
+
+// Without the reserve, a collected delete cannot remove a write that it has not seen, even an earlier one.
 func TestUnseenWriteOutlivesDelete(t *testing.T) {
 	inEachRole(t, func(c *cluster, a, b *node) {
 		c.put(b, "earlier")
