@@ -13,7 +13,7 @@ import (
 type History struct{ writes persist.History }
 
 // BackupHistory returns the history of a backup. It holds only one part of the backup in memory at
-// a time, and has the errors of [VerifyBackup].
+// a time, and returns the same errors as [VerifyBackup].
 func BackupHistory(from io.Reader) (History, error) {
 	writes, err := persist.BackupHistory(from)
 	if err != nil {

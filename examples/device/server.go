@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// excludeAfter is how long a server that has crashed waits for the devices that were connected.
-	// It collects no tombstones until most of them are back.
+	// excludeAfter limits how long a server waits, after a crash, for the devices that were
+	// connected. Until then, it collects no tombstones unless most of them are back.
 	excludeAfter = 7 * 24 * time.Hour
 
 	// leaveTimeout limits a shutdown. The last server would otherwise wait for every download.

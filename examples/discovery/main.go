@@ -110,8 +110,9 @@ func serve(ctx context.Context, node *gossip.Node) error {
 }
 
 func hello(w http.ResponseWriter, r *http.Request) {
-	// Clients use the registered IP address. A web page could reach the server under its own name.
-	if host := (&url.URL{Host: r.Host}).Hostname(); host != "localhost" && net.ParseIP(host) == nil {
+	// Clients use the registered IP address. Refusing other host names prevents DNS rebinding.
+	host := (&url.URL{Host: r.Host}).Hostname()
+	if host != "localhost" && net.ParseIP(host) == nil {
 		http.Error(w, "use localhost or an IP address", http.StatusForbidden)
 		return
 	}

@@ -122,8 +122,8 @@ type Collection struct {
 	Waiting []string `json:"waiting"`
 	// WaitingFor lists the names of the nodes that collection is waiting for, in sorted order.
 	WaitingFor []string `json:"waiting_for"`
-	// Reserve describes the tombstones that the node keeps for the nodes that are away. It is nil if
-	// there are no such tombstones or nodes.
+	// Reserve describes the tombstones that the node keeps for the nodes that are away. It is nil
+	// if there are no such tombstones or nodes.
 	Reserve *Reserve `json:"reserve,omitempty"`
 	// Collected is the number of tombstones and expired updates that the node has dropped.
 	Collected uint64 `json:"collected"`
@@ -138,7 +138,8 @@ type Collection struct {
 	Retired int `json:"retired"`
 }
 
-// Reserve describes the tombstones that a node keeps for the nodes that are away. See [gossip.Reserve].
+// Reserve describes the tombstones that a node keeps for the nodes that are away. See
+// [gossip.Reserve].
 type Reserve struct {
 	// Tombstones is the number of tombstones in the reserve.
 	Tombstones int `json:"tombstones"`

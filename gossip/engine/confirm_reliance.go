@@ -44,7 +44,8 @@ func (e *Engine) mayRelyOnOthers(s *state.Space, tx *model.Tx) bool {
 }
 
 // writesInOrder reports whether drafts write all of the keys, in the same order. That is true of
-// the usual edit, which reads each key and then sets it, and is faster to check than to look them up.
+// the usual edit, which reads each key and then sets it, and is faster to check than to look them
+// up.
 func writesInOrder(drafts []model.Draft, keys [][]byte) bool {
 	for _, key := range keys {
 		for len(drafts) > 0 && !bytes.Equal(drafts[0].Key, key) {
@@ -57,13 +58,13 @@ func writesInOrder(drafts []model.Draft, keys [][]byte) bool {
 	return true
 }
 
-// HasUncoveredReliance reports whether [Engine.CoverRelied] has work to do. It is safe for concurrent
-// readers.
+// HasUncoveredReliance reports whether [Engine.CoverRelied] has work to do. It is safe for
+// concurrent readers.
 func (e *Engine) HasUncoveredReliance() bool { return e.state.NeedsPlaceholders() }
 
-// CoverRelied makes [Engine.OwnVersions], and so ack requests, cover the updates of other nodes that
-// local writes have relied on. To do so, it uses versions of this node that have no updates; see
-// internal/state/reliance.go. It returns false if it cannot, because this node is departing.
+// CoverRelied makes [Engine.OwnVersions], and so ack requests, cover the updates of other nodes
+// that local writes have relied on. To do so, it uses versions of this node that have no updates;
+// see internal/state/reliance.go. It returns false if it cannot, because this node is departing.
 func (e *Engine) CoverRelied(now time.Time) (out Output, ok bool) {
 	if !e.state.NeedsPlaceholders() {
 		return out, true

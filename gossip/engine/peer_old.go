@@ -4,7 +4,7 @@ import "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 
 // A list or text erases removed elements with an update that supersedes their insert. Release 0.13
 // retains both updates, and reads the same value from them. Its state hash for such a space can
-// therefore differ for good, although nothing is wrong. A node neither sends it that hash nor
+// therefore differ permanently, although nothing is wrong. A node neither sends it that hash nor
 // compares its own. Resyncs, which remove the updates whose tombstones were collected, still cover
 // those spaces.
 

@@ -11,8 +11,8 @@ import (
 // AllowsHost reports whether r is addressed to localhost, an IP address, or one of the given names.
 // It ignores case, ports, and a final dot.
 //
-// The check prevents DNS rebinding, in which a web page points its own host name at a server, and so
-// makes its requests same-origin. No site controls localhost or an IP address, and only clients
+// The check prevents DNS rebinding, in which a web page points its own host name at a server, and
+// so makes its requests same-origin. No site controls localhost or an IP address, and only clients
 // other than browsers omit the host.
 func AllowsHost(r *http.Request, names []string) bool {
 	host := HostName(r.Host)

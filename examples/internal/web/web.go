@@ -14,8 +14,8 @@ const (
 )
 
 // NewServer is like [NewMemberServer], for a listener that browsers can reach. It answers with 403
-// if a request fails [AllowsHost] with the given names, or if a web page of another origin sends one
-// with any method but GET, HEAD, or OPTIONS.
+// if a request fails [AllowsHost] with the given names, or if a web page of another origin sends
+// one with any method but GET, HEAD, or OPTIONS.
 func NewServer(h http.Handler, names ...string) *http.Server {
 	h = http.NewCrossOriginProtection().Handler(h)
 	return NewMemberServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -77,8 +77,8 @@ function findProblems (nodes) {
   const minority = here.filter(n => n.MajorityLost).map(n => n.Name)
   if (minority.length) {
     const text = `The majority is lost on ${listNames(minority)}, so deleted keys are not collected. ` +
-      'Bring the missing nodes back, or call Retire (kv retire NAME) for each that is gone for good. If a retired node returns, ' +
-      'deleted keys can come back, and RetireUnreachable also retires offline clients. ' +
+      'Bring the missing nodes back, or call Retire (kv retire NAME) for each that is gone for good, or RetireUnreachable if all are. ' +
+      'If a retired node returns, deleted keys can come back. ' +
       'Config.ExcludeAfter (kv -exclude-after), if set, excludes them automatically.'
     all.push({ level: 'bad', kind: 'Majority lost', names: minority, text })
   }

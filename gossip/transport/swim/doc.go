@@ -28,8 +28,8 @@
 // A node keeps retrying its seeds and its failed members, so a cluster heals after a partition. If
 // two live processes use the same name, one of them stops with [ErrNameTaken].
 //
-// Config.Key or Config.TLS authenticates members and encrypts traffic. A node that other machines can
-// reach does not start without one of them, unless Config.Keys lists the empty key.
+// Config.Key or Config.TLS authenticates members and encrypts traffic. A node that other machines
+// can reach does not start without one of them, unless Config.Keys lists the empty key.
 //
 // The manual has more:
 //

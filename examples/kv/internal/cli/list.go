@@ -17,7 +17,8 @@ import (
 )
 
 // list prints the keys that begin with a prefix, in order. It fetches them in pages, to bound its
-// memory. It reads an export where a listing, which is smaller, would not be exact.
+// memory. A listing is smaller than an export, but has no expiry times or binary keys, so list
+// reads an export if it needs those.
 func (c *caller) list(ctx context.Context) error {
 	prefix, err := c.prefix()
 	if err != nil {
@@ -83,8 +84,11 @@ func (c *caller) printExport(ctx context.Context, prefix, after string) error {
 				return err
 			}
 		}
-		if err := c.printEntries(text.String()); err != nil || next == "" {
+		if err := c.printEntries(text.String()); err != nil {
 			return err
+		}
+		if next == "" {
+			return nil
 		}
 		after = next
 	}

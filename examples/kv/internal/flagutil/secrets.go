@@ -67,8 +67,9 @@ func checkValue(name, text string) error {
 	return CheckNoSecret(text)
 }
 
-// WithoutPath removes the name from the error of a file that cannot be opened, because it may be the
-// secret itself. It keeps a name whose directory exists, which is clearly a path.
+// WithoutPath removes the path from the error of a file that cannot be opened, because the path may
+// be a misplaced secret. It keeps a path whose directory exists, unless that is the root or the
+// working directory.
 func WithoutPath(err error) error {
 	pathErr, ok := errors.AsType[*fs.PathError](err)
 	if !ok {

@@ -80,7 +80,8 @@ func (iw *inputWarner) warn(r *http.Request, w warning) {
 	iw.log.Warn(w.message, "input", shown, "route", w.route, "client", r.RemoteAddr)
 }
 
-// maxShownName is the length of the longest name in a warning. A longer one may be a misplaced token.
+// maxShownName is the length of the longest name in a warning. A longer one may be a misplaced
+// token.
 const maxShownName = 20
 
 // admit reports whether the rate limit allows w to be logged.

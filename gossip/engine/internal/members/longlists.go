@@ -9,17 +9,17 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// A retirement lists every pruned incarnation of its node, because nothing shorter tells an
-// incarnation whose updates are dead from one that the cluster has never seen. Once the list is too
-// long for an exchange, the record is handled in parts. Each part is a valid retirement itself.
+// A retirement lists every pruned incarnation of its node, because no shorter form can distinguish
+// an incarnation whose updates are dead from one that the cluster has never seen. Once the list is
+// too long for an exchange, the record is handled in parts. Each part is a valid retirement itself.
 //
 //   - A merge visits only the range of epochs that the other record lists.
 //   - Exchanges carry the latest changes, each with the proof of its own pruning.
 //   - Pages carry ranges of epochs, newest first.
 //
-// The record's own proof is then [message.NoProof], so that copies become equal whichever parts they
-// were merged from. The lists are shared with messages and snapshots, so they only grow at the end,
-// or are replaced.
+// The record's own proof is then [message.NoProof], so that copies become equal whichever parts
+// they were merged from. The lists are shared with messages and snapshots, so they only grow at the
+// end, or are replaced.
 
 const (
 	// maxListedEpochs limits the pruned epochs of a record that is not long.
@@ -72,7 +72,8 @@ func findRange[T any](list []T, from, through uint64, epochOf func(T) uint64) (i
 func mergeRange(long, t *message.Retirement, inPlace bool) message.Retirement {
 	from, through := uint64(math.MaxUint64), uint64(0)
 	if n := len(t.Vanished); n > 0 {
-		from, through = t.Vanished[0], t.Vanished[n-1]
+		from = t.Vanished[0]
+		through = t.Vanished[n-1]
 	}
 	if n := len(t.Prunings); n > 0 {
 		from = min(from, t.Prunings[0].Epoch)
@@ -80,7 +81,9 @@ func mergeRange(long, t *message.Retirement, inPlace bool) message.Retirement {
 	}
 
 	var m message.Retirement
-	if own := Slice(long, from, through); from <= own.Before || len(own.Vanished)+len(own.Prunings) > 0 {
+	own := Slice(long, from, through)
+	overlaps := from <= own.Before || len(own.Vanished)+len(own.Prunings) > 0
+	if overlaps {
 		m = Merge(own, *t)
 	} else { // a fast path for pages, whose entries are all new
 		m = Merge(own, Slice(t, 1, 0))
@@ -120,13 +123,14 @@ func Diff(before, after *message.Retirement) message.Retirement {
 	}
 
 	d.Prunings = newEntries(before.Prunings, after.Prunings, epochOfPruning)
-	var pruned []uint64 // again, at another version or turn
+	var pruned []uint64 // the epochs that were pruned again, at another version or turn
 	for _, p := range d.Prunings {
 		if !p.IsRevived() && IsPruned(before, p.Epoch) {
 			pruned = append(pruned, p.Epoch)
 		}
 	}
-	d.Vanished = union(newEntries(before.Vanished, after.Vanished, epochItself), pruned, func(uint64) bool { return true })
+	added := newEntries(before.Vanished, after.Vanished, epochItself)
+	d.Vanished = union(added, pruned, func(uint64) bool { return true })
 	return d
 }
 
@@ -172,7 +176,8 @@ func (rt *Retirements) rememberChange(part message.Retirement) {
 		rt.listChanges = map[string][]listChange{}
 	}
 	all := rt.listChanges[part.Node]
-	rt.listChanges[part.Node] = append(all[max(0, len(all)+1-maxListChanges):], listChange{part, rt.changes})
+	kept := all[max(0, len(all)+1-maxListChanges):]
+	rt.listChanges[part.Node] = append(kept, listChange{part, rt.changes})
 }
 
 // forExchange returns the records in slots. In place of a long record, it returns the part without

@@ -17,8 +17,8 @@ import (
 // version, until the retirement is stored whole again. To that release, the store is that of a node
 // that has yet to hear of the latest prunings.
 
-// rewriteRatio is the length of a long list for each pruning that may be stored as an amendment. It
-// keeps the marks few, and the average cost of a pruning constant.
+// rewriteRatio limits the prunings in amendments to one for this many entries of the list. It keeps
+// the marks few, and the average cost of a pruning constant.
 const rewriteRatio = 64
 
 // addRetirement adds to c the changes to a retirement since it was stored.
@@ -49,7 +49,8 @@ func (st *State) addRetirement(c *record.Changes, stored *message.Retirement) {
 // retires incarnations, or prunes and releases them for the first time.
 func (st *State) canAmend(stored, change *message.Retirement) bool {
 	isLowered := cmp.Or(cmp.Compare(change.Gone, stored.Gone), cmp.Compare(change.Final, stored.Final)) < 0
-	retracts := change.Retracted && (!stored.Retracted || change.Gone != stored.Gone || change.Final != stored.Final)
+	sameEnd := change.Gone == stored.Gone && change.Final == stored.Final
+	retracts := change.Retracted && (!stored.Retracted || !sameEnd)
 	seals := change.Before > 0 || len(change.Vanished) != len(change.Prunings)
 	isRewriteDue := len(st.journal.amended[stored.Node])+len(change.Vanished) > len(stored.Vanished)/rewriteRatio
 	if isLowered || retracts || seals || isRewriteDue {

@@ -11,9 +11,9 @@ import (
 // name only this node's versions, so this node issues a placeholder for such changes: a version of
 // its own that has no update.
 //
-// A placeholder is a hole, exactly as if the call had written an update that was superseded at once.
-// A node that skips a hole does not reflect its version until it has what the hole stands for (R3,
-// R4). So placeholders need no rule of their own on other nodes, and nothing to collect.
+// A placeholder is a hole, exactly as if the call had written an update that was superseded at
+// once. A node that skips a hole does not reflect its version until it has what the hole stands for
+// (R3, R4). So placeholders need no rule of their own on other nodes, and nothing to collect.
 //
 // An open placeholder stands for this node's whole vector, and travels only in exchanges. A closed
 // one stands for the updates of one replica up to a version, and travels over links too.
@@ -32,9 +32,9 @@ type foreignWrites struct {
 	exist      bool // there has been one
 	isReliedOn bool // the space is in reliance.spaces
 
-	// latest has each replica's highest version in the space since the space's latest placeholders. It
-	// is nil if those changes are unknown, as they are before the first placeholder. A space on which
-	// no call relies therefore costs nothing.
+	// latest has each replica's highest version in the space since the space's latest placeholders.
+	// It is nil if those changes are unknown, as they are before the first placeholder. A space on
+	// which no call relies therefore costs nothing.
 	latest map[*Replica]clock.Version
 }
 
@@ -130,9 +130,9 @@ func (st *State) issueHole(self *Replica) {
 	self.NoteHole(self.Version)
 }
 
-// closerOf returns the update that closes d, if d is a closed placeholder. Once that update is gone,
-// the placeholder is open. The update's own successor would not do, because it does not stand for
-// the replica's earlier updates.
+// closerOf returns the update that closes d, if d is a closed placeholder. Once that update is
+// gone, the placeholder is open. The update's own successor would not do, because it does not stand
+// for the replica's earlier updates.
 func (st *State) closerOf(d clock.Dot) (clock.Dot, bool) {
 	if st.reliance.closers == nil || d.Replica != st.Self {
 		return clock.Dot{}, false
@@ -147,8 +147,8 @@ func (st *State) closerOf(d clock.Dot) (clock.Dot, bool) {
 // LatestPlaceholder returns the version of this incarnation's latest placeholder, or 0.
 func (st *State) LatestPlaceholder() clock.Version { return st.reliance.latest }
 
-// ForgetPlaceholders records that the placeholders so far may never reach other nodes, because their
-// incarnation has ended. It reports whether there were any.
+// ForgetPlaceholders records that the placeholders so far may never reach other nodes, because
+// their incarnation has ended. It reports whether there were any.
 func (st *State) ForgetPlaceholders() (hadAny bool) {
 	rl := &st.reliance
 	hadAny = rl.latest > 0

@@ -15,9 +15,9 @@ type refusal struct {
 
 func (r *refusal) Error() string { return "keeping the previous certificate: " + r.cause.Error() }
 
-// checkRenewal returns a *refusal if next fails a check that the pair in use passes. A pair that
-// fails too is not worth keeping. Or else the check does not apply, as to a server whose CA file is
-// only for its clients. r.mu must be held.
+// checkRenewal returns a *refusal if next fails a check that the pair in use passes. If both pairs
+// fail a check, either the one in use is not worth keeping, or the check does not apply, as on a
+// server whose CA file is only for its clients. r.mu must be held.
 func (r *reader) checkRenewal(next tls.Certificate) error {
 	if r.current.certs == nil {
 		return nil // it is the first pair
@@ -48,7 +48,8 @@ func checkPeriod(pair tls.Certificate, now time.Time) error {
 }
 
 // checkTrust returns an error if the certificate has no valid chain to the configuration's RootCAs,
-// which are the system's if they are nil. It omits the error of package x509, which may hold the time.
+// which are the system's if they are nil. It omits the error of package x509, which may hold the
+// time.
 func (r *reader) checkTrust(pair tls.Certificate, now time.Time) error {
 	roots := r.config.RootCAs
 	if roots == r.initial.pool {

@@ -22,7 +22,8 @@ type claim struct {
 type flags uint8
 
 const (
-	// established means that the node has been synced, has data, and knows of another node.
+	// established means that the node has data, knows of another node, and either has been synced
+	// or is fetching a cluster's data.
 	established flags = 1 << iota
 	// stored means that the node was already established when it loaded its directory.
 	stored
@@ -47,8 +48,9 @@ func needCommonName(a, b flags) bool {
 // sampleHalf is the number of current names in a claim, and also the number of old ones.
 const sampleHalf = 16
 
-// sample returns the hashes of the first and of the oldest nodes that have replicated. However
-// many names two parts of a cluster have added since they last met, both know the oldest ones.
+// sample returns the hashed names of the first nodes in the sequence, and of the oldest ones among
+// the rest. It skips nodes that have never replicated. However many names two parts of a cluster
+// have added since they last met, both know the oldest ones.
 func sample(nodes iter.Seq[clock.Replica]) (hashes []uint64) {
 	add := func(id clock.Replica) {
 		if hash := hashName(id.Node); !slices.Contains(hashes, hash) {

@@ -68,8 +68,9 @@ func (g *Guard) SetPeers(alive int) {
 	}
 }
 
-// isEstablished decides the flag established. Nodes that have only met each other while they wait
-// for their seeds are not a cluster, even if they have written. core.Mu must be held.
+// isEstablished reports whether this node's claim has the established flag. Nodes that have only
+// met each other while they wait for their seeds are not a cluster, even if they have written.
+// core.Mu must be held.
 func (g *Guard) isEstablished() bool {
 	e := g.cfg.Core.Engine
 	_, hasSource := e.SyncSources()

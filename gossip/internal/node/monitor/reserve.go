@@ -12,8 +12,9 @@ type reserveOverflow struct {
 	warned    []string // the sorted names in that warning
 }
 
-// checkReserve warns that the reserve has overflowed. It stays silent while a node of the last
-// warning is away, because a full reserve keeps overflowing. core.Mu must be held for writing.
+// checkReserve warns that the reserve has overflowed. It stays silent while any node that the last
+// warning named is still away, because a full reserve keeps overflowing. core.Mu must be held for
+// writing.
 func (m *Monitor) checkReserve(e *engine.Engine) {
 	o := &m.overflow
 	forgotten := e.Stats().Forgotten
@@ -23,7 +24,8 @@ func (m *Monitor) checkReserve(e *engine.Engine) {
 	o.forgotten = forgotten
 
 	away := e.Reserve().Nodes
-	if len(without(away, o.warned)) < len(away) {
+	warnedNodeIsAway := len(without(away, o.warned)) < len(away)
+	if warnedNodeIsAway {
 		return
 	}
 	o.warned = away

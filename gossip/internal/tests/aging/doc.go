@@ -8,8 +8,7 @@
 //
 //	go test -tags long ./gossip/internal/tests/aging -cpu 1 -timeout 2h -v -starts 2400
 //
-// Any logged warning fails the test. With stable names, use at most 800 starts per node, because a node warns
-// once its name has used 80% of its limit of 1,024 past incarnations.
+// Any logged warning fails the test.
 //
 // To cover another data type, add it to process and allWorkloads. To cover another cost, add it to
 // cluster.measure.

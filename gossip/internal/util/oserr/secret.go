@@ -34,7 +34,8 @@ func HideSecret(err error) error {
 	return &fs.PathError{Op: pathErr.Op, Path: existing + "[redacted: looks like a secret, not a file name]", Err: pathErr.Err}
 }
 
-// existingPrefix returns the longest run of leading elements of path that names a file or directory.
+// existingPrefix returns the longest run of leading elements of path that names a file or
+// directory.
 func existingPrefix(path string) (prefix string) {
 	for end := 1; end <= len(path); end++ {
 		if end < len(path) && !os.IsPathSeparator(path[end]) {
