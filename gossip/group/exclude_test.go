@@ -21,16 +21,6 @@ func withExcludeAfter(c *gossip.Config) {
 	c.ExcludeAfter = excludeAfter
 }
 
-// hasCollected reports whether r has no tombstones, apart from those that its reserve keeps while a
-// member is away.
-func (r *replica) hasCollected() bool {
-	s := r.Status()
-	if len(s.Reserve.Nodes) == 0 {
-		return s.Spaces[0].Tombstones == 0
-	}
-	return s.Spaces[0].Tombstones == s.Reserve.Tombstones
-}
-
 // The group loses its majority, although the parents keep theirs.
 func TestInheritsExcludeAfter(t *testing.T) {
 	for name, tc := range map[string]struct {

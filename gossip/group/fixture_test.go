@@ -160,6 +160,16 @@ func (r *replica) await(want map[string]string) {
 	r.mustHave(want)
 }
 
+// hasCollected reports whether r has no tombstones, apart from those that its reserve keeps while a
+// member is away.
+func (r *replica) hasCollected() bool {
+	s := r.Status()
+	if len(s.Reserve.Nodes) == 0 {
+		return s.Spaces[0].Tombstones == 0
+	}
+	return s.Spaces[0].Tombstones == s.Reserve.Tombstones
+}
+
 // concurrently runs functions at the same time, and returns their errors.
 func concurrently(fs ...func() error) []error {
 	errs := make([]error, len(fs))
