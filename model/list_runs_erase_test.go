@@ -18,7 +18,8 @@ func retained(h *testhost.Host) []*model.Update {
 	return slices.DeleteFunc(slices.Clone(h.Log), isGone)
 }
 
-// checkHeld fails the test unless the updates that e retains hold exactly the elements that it shows.
+// checkHeld fails the test unless the updates that e retains hold exactly the elements that it
+// shows.
 func (g *editorGroup) checkHeld(e *editor) {
 	g.t.Helper()
 	var values []byte
@@ -36,8 +37,8 @@ func (g *editorGroup) checkHeld(e *editor) {
 	}
 }
 
-// checkErased lets the editors converge and tend, and then checks that they hold no removed element,
-// and have nothing more to write.
+// checkErased lets the editors converge and tend, and then checks that they hold no removed
+// element, and have nothing more to write.
 func (g *editorGroup) checkErased() {
 	g.t.Helper()
 	want := g.converge()
@@ -215,8 +216,8 @@ func (h *turnHost) Write(ctx context.Context, wait bool, f func(*model.Tx) error
 	})
 }
 
-// If the writers of concurrent copies are gone, and the first member does not use the space, another
-// node merges them.
+// If the writers of concurrent copies are gone, and the first member does not use the space,
+// another node merges them.
 func TestAnyNodeMergesCopies(t *testing.T) {
 	t.Parallel()
 	g := newEditorGroup(t, "text", 2)

@@ -8,7 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 )
 
-// pastRemoval is long enough for a group to stop listing and awaiting a failed member, and to collect.
+// pastRemoval is long enough for a group to stop listing and awaiting a failed member, and to
+// collect.
 const pastRemoval = 15 * time.Minute
 
 // startWithJob starts the hosts a, b, and c, which share a group with one key.
@@ -31,7 +32,8 @@ func (r *replica) mustHaveTombstones(when string, want int) {
 	}
 }
 
-// A member that joins after the group has stopped listing a cut-off one still keeps its deletes for it.
+// A member that joins after the group has stopped listing a cut-off one still keeps its deletes for
+// it.
 func TestDeleteWinsAfterLongAbsence(t *testing.T) {
 	inEachKind(t, func(t *testing.T, c *cluster, cfg group.Config) {
 		_, copies := c.startWithJob(cfg)

@@ -222,7 +222,7 @@ func TestMovedDirectoryWithSuppliedTransport(t *testing.T) {
 	})
 }
 
-// Silence is no consent: the members may be those of an unrelated cluster.
+// Members that don't answer may belong to an unrelated cluster.
 func TestCheckMembersNeedsAnAnswer(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, nw network) {

@@ -110,8 +110,8 @@ func (f *fleet) settle(mustHeal bool) {
 	}
 }
 
-// checkHealth returns an error unless all pods are synced and clean, have the same records, and retain nothing
-// dead, apart from the reserves for pods that were lost.
+// checkHealth returns an error unless all pods are synced and clean, have the same records, and
+// retain nothing dead, apart from the reserves for pods that were lost.
 func (f *fleet) checkHealth() error {
 	pods := f.running()
 	for _, p := range pods {

@@ -165,7 +165,8 @@ func TestRefusedRenewalTakesEffectLater(t *testing.T) {
 	}
 }
 
-// A server whose CA file is only for its clients takes a certificate from any CA, but only a valid one.
+// A server whose CA file is only for its clients takes a certificate from any CA, but only a valid
+// one.
 func TestRenewalWithSeparateClientCA(t *testing.T) {
 	t.Parallel()
 	files := newTLSFixture(t, callCA, "a")

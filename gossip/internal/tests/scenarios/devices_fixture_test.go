@@ -71,7 +71,8 @@ func (n *node) tombstones() (total int) {
 	return total
 }
 
-// waitingTombstones is like tombstones, but omits those that the reserve keeps while a node is away.
+// waitingTombstones is like tombstones, but omits those that the reserve keeps while a node is
+// away.
 func (n *node) waitingTombstones() (total int) {
 	status := n.Status()
 	for _, s := range status.Spaces {

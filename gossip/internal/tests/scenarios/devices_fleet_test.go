@@ -26,8 +26,8 @@ const (
 	meanAbsence = time.Hour
 	liveKeys    = 40 // a node deletes a key whenever it shows more
 
-	// maxTombstoneAge bounds a server's tombstones outside the reserve by the number of deletes within
-	// that time.
+	// maxTombstoneAge bounds a server's tombstones outside the reserve by the number of deletes
+	// within that time.
 	maxTombstoneAge = time.Hour
 )
 

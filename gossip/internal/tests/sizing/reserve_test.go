@@ -11,8 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A queue of jobs runs on three nodes with default settings, one of which crashes and never returns.
-// The reserve stays within its limit, and the rest of the heap does not grow.
+// A queue of jobs runs on three nodes with default settings, one of which crashes and never
+// returns. The reserve stays within its limit, and the rest of the heap does not grow.
 func TestHeapOfReserve(t *testing.T) {
 	for _, q := range []crashingQueue{
 		{name: "healthy", perSecond: 50, length: time.Hour},

@@ -39,8 +39,8 @@ type cluster struct {
 	names   [][]string // all names that each side has used
 	isSplit bool
 
-	// hasReserve turns the reserve of tombstones on. Without it, both sides drop all of theirs, which
-	// makes the merge harder.
+	// hasReserve turns the reserve of tombstones on. Without it, both sides drop all of theirs,
+	// which makes the merge harder.
 	hasReserve bool
 }
 

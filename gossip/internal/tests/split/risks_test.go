@@ -55,7 +55,8 @@ func TestDeleteWinsOverExcludedSide(t *testing.T) {
 	})
 }
 
-// Without the reserve, a collected delete cannot remove a write that it has not seen, even an earlier one.
+// Without the reserve, a collected delete cannot remove a write that it has not seen, even an
+// earlier one.
 func TestUnseenWriteOutlivesDelete(t *testing.T) {
 	inEachRole(t, func(c *cluster, a, b *node) {
 		c.put(b, "earlier")

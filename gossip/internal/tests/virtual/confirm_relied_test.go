@@ -19,7 +19,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A repeatedCall is one node's view of a change that is made on one node, and then asked of another.
+// A repeatedCall is one node's view of a change that is made on one node, and then asked of
+// another.
 type repeatedCall struct {
 	prepare func() error // creates the state to change
 	first   func() error // makes the change or a part of it; if nil, repeat does
@@ -195,8 +196,9 @@ func relyOnSpace(t *testing.T, m *model.Map[string]) {
 	}))
 }
 
-// Node a makes a change, and b is asked for it too. Node c hears from b long before it hears from a.
-// A process covers its first reliance in another way than its later ones, so there are two rounds.
+// Node a makes a change, and b is asked for it too. Node c hears from b long before it hears from
+// a. A process covers its first reliance in another way than its later ones, so there are two
+// rounds.
 func TestRepeatedCallIsCovered(t *testing.T) {
 	waits := map[string]func(ctx context.Context, b, c *gossip.Node) error{
 		"Confirm": func(ctx context.Context, b, _ *gossip.Node) error { return b.Confirm(ctx, gossip.Live) },
@@ -231,8 +233,8 @@ func TestRepeatedCallIsCovered(t *testing.T) {
 	}
 }
 
-// startReliant starts the nodes a, b, and c, which agree that the key k is "old". Node b has already
-// covered one reliance.
+// startReliant starts the nodes a, b, and c, which agree that the key k is "old". Node b has
+// already covered one reliance.
 func startReliant(t *testing.T, opts ...fixture.Option) (net *memnet.Network, a, b, c *fixture.Node) {
 	net = memnet.New(memnet.Config{})
 	a = fixture.Start(t, net, "a", opts...)
@@ -466,8 +468,8 @@ func TestRelianceSurvivesRetirement(t *testing.T) {
 	})
 }
 
-// Reliance costs a version only if Confirm or Token needs one, so nodes that answer each change with
-// an edit and a token come to rest.
+// Reliance costs a version only if Confirm or Token needs one, so nodes that answer each change
+// with an edit and a token come to rest.
 func TestRelianceUsesFewVersions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, a, b, c := startReliant(t)

@@ -76,7 +76,8 @@ func (c *holdCluster) mustStayDeleted() {
 	}
 }
 
-// mustCollectSoon checks that nothing holds back a new tombstone, and then calls mustOnlyReserveFor.
+// mustCollectSoon checks that nothing holds back a new tombstone, and then calls
+// mustOnlyReserveFor.
 func (c *holdCluster) mustCollectSoon(name string, away ...string) {
 	c.t.Helper()
 	c.nodes[name].Delete(c.t, "probe")

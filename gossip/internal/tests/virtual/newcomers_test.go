@@ -60,7 +60,8 @@ func (c *voterCluster) crashCanaries(count int, lifetime time.Duration, opts ...
 	}
 }
 
-// collects reports whether n drops a new tombstone, or moves it to its reserve, within three minutes.
+// collects reports whether n drops a new tombstone, or moves it to its reserve, within three
+// minutes.
 func (c *voterCluster) collects(n *fixture.Node) bool {
 	n.Set(c.t, "probe", "v")
 	n.Delete(c.t, "probe")

@@ -12,16 +12,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 )
 
-// fillMargin deletes more than Config.DeadMargin. The reserve then takes only the tombstones of keys
-// that an absent node could have seen.
+// fillMargin deletes more than Config.DeadMargin. The reserve then takes only the tombstones of
+// keys that an absent node could have seen.
 func fillMargin(t *testing.T, n *fixture.Node) {
 	for i := range 11 {
 		n.Delete(t, fmt.Sprint(i, strings.Repeat("x", 100_000)))
 	}
 }
 
-// The reserve is replicated and stored, so it outlasts the processes that saw the node fail. So does
-// the knowledge that a key is old, although it was overwritten before they stopped.
+// The reserve is replicated and stored, so it outlasts the processes that saw the node fail. So
+// does the knowledge that a key is old, although it was overwritten before they stopped.
 func TestReserveOutlastsRestarts(t *testing.T) {
 	for name, restart := range map[string]func(*holdCluster){
 		"rollout": func(c *holdCluster) { c.deploy("a", "b") },
@@ -68,7 +68,8 @@ func TestReserveOutlastsRestarts(t *testing.T) {
 	}
 }
 
-// A follower keeps the upstream's deletes for an absent member of either cluster, and then frees them.
+// A follower keeps the upstream's deletes for an absent member of either cluster, and then frees
+// them.
 func TestReserveOnFollower(t *testing.T) {
 	for name, absent := range map[string]string{"own member": "c", "member of the upstream": "w"} {
 		t.Run(name, func(t *testing.T) {

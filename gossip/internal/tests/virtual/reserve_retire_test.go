@@ -11,8 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 )
 
-// RetireUnreachable retires the server c, but not its offline client, whose earlier write still loses
-// to a delete.
+// RetireUnreachable retires the server c, but not its offline client, whose earlier write still
+// loses to a delete.
 func TestRetireUnreachableSparesClients(t *testing.T) {
 	poll := func(c *holdCluster, server string, device *fixture.Node) {
 		errs, _ := connect(c.t.Context(), c.nodes[server], gossip.SyncConfig{Client: true}, device, gossip.SyncConfig{}, 0)

@@ -83,8 +83,8 @@ func (m *keepsAll) Apply(u *model.Update) model.Effect {
 	return model.Effect{}
 }
 
-// After random edits, partitions, and restarts, the nodes show the right elements, and the backup of
-// a new node has no others.
+// After random edits, partitions, and restarts, the nodes show the right elements, and the backup
+// of a new node has no others.
 func TestBackupHasNoRemovedElement(t *testing.T) {
 	seed := *erasureSeed
 	if seed == 0 {
@@ -175,8 +175,8 @@ func editAndBackUp(t *testing.T, seed uint64, signed bool) {
 	}
 }
 
-// A deleted text stays deleted, and leaves the backups, although a node that was cut off has removed
-// one word of it later.
+// A deleted text stays deleted, and leaves the backups, although a node that was cut off has
+// removed one word of it later.
 func TestLateRemovalKeepsTextDeleted(t *testing.T) {
 	for name, option := range map[string]fixture.Option{"plain": func(*gossip.Config) {}, "signed": fixture.Signed} {
 		t.Run(name, func(t *testing.T) {

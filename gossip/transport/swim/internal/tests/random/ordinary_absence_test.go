@@ -133,7 +133,8 @@ func (op *operator) restartAway(s *server) {
 	op.awaitSync(op.start(s.machine)...)
 }
 
-// moveDevices lets each device visit a server on either side, stay connected, go offline, or restart.
+// moveDevices lets each device visit a server on either side, stay connected, go offline, or
+// restart.
 func (op *operator) moveDevices() {
 	for _, dev := range op.devices {
 		s := op.client.pickOnSide(op.cutOff != nil && op.oneIn(3))

@@ -12,8 +12,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Rows are the keys that all sides of an absence set and delete, again and again. Their rule is plain
-// last-writer-wins.
+// Rows are the keys that all sides of an absence set and delete, again and again. Their rule is
+// plain last-writer-wins.
 
 const (
 	rowPrefix = "row"
@@ -26,8 +26,8 @@ type rowWrite struct {
 	writer string
 	value  string // empty for a delete
 
-	// A server follows each change with a write of a receipt, as it does for other deletes. A device
-	// needs none, because it never loses its state.
+	// A server follows each change with a write of a receipt, as it does for other deletes. A
+	// device needs none, because it never loses its state.
 	receipt string
 }
 
