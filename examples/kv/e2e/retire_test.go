@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -78,5 +79,17 @@ func TestExcludeAfter(t *testing.T) {
 	if rest := a.AwaitLine("excluding the missing nodes after -exclude-after"); !strings.Contains(rest, "peers=[b]") {
 		t.Errorf("the warning ends with %q, want it to name b", rest)
 	}
+
+	// The excluded daemon may return, so its deletes stay in the reserve until it is retired.
+	eventuallyAll(t, "the reserve", procs[:1], func(p *process) error {
+		if c := p.status().Collection; c.Reserve == nil || c.Reserve.Tombstones != len(keys) {
+			return fmt.Errorf("got %+v, want %d tombstones in the reserve", c, len(keys))
+		}
+		return nil
+	})
+	if got := a.mustRun("status"); !regexp.MustCompile(`(?m)^deletes kept for +b$`).MatchString(got) {
+		t.Errorf("kv status printed %q, want it to name b", got)
+	}
+	a.mustRun("retire", "b")
 	eventuallyAll(t, "collection", procs[:1], (*process).checkCollected)
 }

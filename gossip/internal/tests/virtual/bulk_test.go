@@ -28,7 +28,7 @@ func (p bulkPath) prepare(t *testing.T, aged bool, dir string) *memnet.Network {
 	var old *fixture.Node
 	for i := range p.peers {
 		name := fmt.Sprint("old", i)
-		old = fixture.Start(t, net, name, func(c *gossip.Config) { c.Flow = gossip.FlowOff })
+		old = fixture.Start(t, net, name, fixture.NoReserve, func(c *gossip.Config) { c.Flow = gossip.FlowOff })
 		net.SetLink(name, "new", memnet.Faults{MinDelay: p.rtt / 2})
 		net.SetLink("new", name, memnet.Faults{MinDelay: p.rtt / 2})
 	}
