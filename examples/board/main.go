@@ -51,7 +51,7 @@ func main() {
 
 // run runs the program and returns its exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	addrs, page, err := parseFlags(args, stdout, stderr)
+	o, err := parseFlags(args, stdout, stderr)
 	if errors.Is(err, flag.ErrHelp) {
 		return 0
 	}
@@ -59,35 +59,43 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "board: %v\n", err)
 		return 2
 	}
-	if err := serve(ctx, addrs, page, stdout); err != nil && ctx.Err() == nil {
+	if err := serve(ctx, o, stdout); err != nil && ctx.Err() == nil {
 		fmt.Fprintf(stderr, "board: %v\n", err)
 		return 1
 	}
 	return 0
 }
 
+// options holds the values of the flags.
+type options struct {
+	addrs []string
+	page  string
+	hosts []string
+}
+
 // parseFlags parses the command line. It prints help to stdout and warnings to stderr.
-func parseFlags(args []string, stdout, stderr io.Writer) (addrs []string, page string, err error) {
+func parseFlags(args []string, stdout, stderr io.Writer) (o options, err error) {
 	var list string
 	fs := flag.NewFlagSet("board", flag.ContinueOnError)
 	fs.StringVar(&list, "http", "127.0.0.1:8080,127.0.0.1:8081,127.0.0.1:8082", "comma-separated loopback `addresses` to listen on, one per node; port 0 picks a free port")
-	fs.StringVar(&page, "page", filepath.FromSlash("examples/board/page"), "`directory` that contains the built page")
+	fs.StringVar(&o.page, "page", filepath.FromSlash("examples/board/page"), "`directory` that contains the built page")
+	cmdline.AllowHost(fs, &o.hosts)
 	if err := cmdline.Parse(fs, args, help, stdout); err != nil {
-		return nil, "", err
+		return options{}, err
 	}
 	cmdline.Warn(fs, args, stderr)
-	addrs = cmdline.SplitList(list)
-	if len(addrs) == 0 {
-		return nil, "", errors.New("-http: needs at least one address")
+	o.addrs = cmdline.SplitList(list)
+	if len(o.addrs) == 0 {
+		return options{}, errors.New("-http: needs at least one address")
 	}
-	for _, a := range addrs {
+	for _, a := range o.addrs {
 		host, port, _ := net.SplitHostPort(a) // both are empty after an error
 		if _, err := strconv.ParseUint(port, 10, 16); err != nil || !isLoopback(host) {
-			return nil, "", fmt.Errorf("-http %q: not a loopback address with a port, such as 127.0.0.1:8080", a)
+			return options{}, fmt.Errorf("-http %q: not a loopback address with a port, such as 127.0.0.1:8080", a)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(page, "bundle.js")); err != nil {
-		return nil, "", fmt.Errorf("-page: %w: build it with: npm ci --prefix %s", err, page)
+	if _, err := os.Stat(filepath.Join(o.page, "bundle.js")); err != nil {
+		return options{}, fmt.Errorf("-page: %w: build it with: npm ci --prefix %s", err, o.page)
 	}
-	return addrs, page, nil
+	return o, nil
 }

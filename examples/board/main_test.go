@@ -165,9 +165,9 @@ func TestFlagWarnings(t *testing.T) {
 		t.Fatal(err)
 	}
 	var stderr bytes.Buffer
-	addrs, _, err := parseFlags([]string{"-page", "other", "-page", dir, "-http", "127.0.0.1:1, 127.0.0.1:2 [::1]:3,"}, io.Discard, &stderr)
-	if want := []string{"127.0.0.1:1", "127.0.0.1:2", "[::1]:3"}; err != nil || !slices.Equal(addrs, want) {
-		t.Errorf("got %q, %v; want %q", addrs, err, want)
+	o, err := parseFlags([]string{"-page", "other", "-page", dir, "-http", "127.0.0.1:1, 127.0.0.1:2 [::1]:3,"}, io.Discard, &stderr)
+	if want := []string{"127.0.0.1:1", "127.0.0.1:2", "[::1]:3"}; err != nil || !slices.Equal(o.addrs, want) {
+		t.Errorf("got %q, %v; want %q", o.addrs, err, want)
 	}
 	if want := "board: warning: -page is given more than once; only the last value is used\n"; stderr.String() != want {
 		t.Errorf("warnings = %q, want %q", &stderr, want)

@@ -32,20 +32,20 @@ type node struct {
 }
 
 // serve starts a node for each address, prints their URLs, and runs them until ctx is done.
-func serve(ctx context.Context, addrs []string, page string, stdout io.Writer) error {
+func serve(ctx context.Context, o options, stdout io.Writer) error {
 	var nodes []*node
 	defer func() {
 		for _, n := range nodes {
 			n.close()
 		}
 	}()
-	failed := make(chan error, len(addrs))
-	for i, addr := range addrs {
+	failed := make(chan error, len(o.addrs))
+	for i, addr := range o.addrs {
 		var join []string
 		if i > 0 {
 			join = []string{nodes[0].Status().Addr}
 		}
-		n, err := start(ctx, fmt.Sprint("node-", i+1), addr, page, join)
+		n, err := start(ctx, fmt.Sprint("node-", i+1), addr, o, join)
 		if err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func serve(ctx context.Context, addrs []string, page string, stdout io.Writer) e
 }
 
 // start starts a node and listens on addr. The caller must run the HTTP server.
-func start(ctx context.Context, name, addr, page string, join []string) (n *node, err error) {
+func start(ctx context.Context, name, addr string, o options, join []string) (n *node, err error) {
 	n = &node{}
 	if n.listener, err = net.Listen("tcp", addr); err != nil {
 		return nil, err
@@ -78,10 +78,10 @@ func start(ctx context.Context, name, addr, page string, join []string) (n *node
 		return nil, errors.Join(err, n.listener.Close(), n.Close())
 	}
 	routes := http.NewServeMux()
-	routes.Handle("GET /", http.FileServer(http.Dir(page)))
+	routes.Handle("GET /", http.FileServer(http.Dir(o.page)))
 	routes.HandleFunc("GET /nodes", localPages(n.showNodes))
 	routes.HandleFunc("GET /sync", localPages(n.sync))
-	n.server = web.NewServer(noCache(routes))
+	n.server = web.NewServer(noCache(routes), o.hosts...)
 	return n, nil
 }
 

@@ -13,7 +13,7 @@ const { chromium } = require('playwright-core')
 async function serve (t) {
   const binary = path.join(mkdtempSync(path.join(tmpdir(), 'board-')), 'board')
   execFileSync('go', ['build', '-o', binary, path.dirname(__dirname)], { cwd: __dirname })
-  const board = spawn(binary, ['-page', __dirname, '-http', '127.0.0.1:0,127.0.0.1:0,127.0.0.1:0'], { stdio: ['ignore', 'pipe', 'inherit'] })
+  const board = spawn(binary, ['-page', __dirname, '-http', '127.0.0.1:0,127.0.0.1:0,127.0.0.1:0', '-allow-host', 'board.localhost,alias.test'], { stdio: ['ignore', 'pipe', 'inherit'] })
   t.after(() => board.kill())
   const pages = []
   for await (const line of createInterface({ input: board.stdout })) {
@@ -66,7 +66,7 @@ test('pages of two nodes, on line and off line', async t => {
   assert.deepEqual(await texts(a), await texts(b))
 })
 
-test('a page fails over to the other nodes under any name of the host', async t => {
+test('a page fails over to the other nodes under any allowed name of the host', async t => {
   const pages = await serve(t)
   const ports = pages.map(page => new URL(page).port)
   const browser = await launch(t)

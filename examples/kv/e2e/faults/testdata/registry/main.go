@@ -25,7 +25,7 @@ func main() {
 	dir := flag.String("dir", "", "optional data directory")
 	flag.Parse()
 
-	cfg := gossip.Config{Name: *name, Bind: *bind, Join: strings.Fields(*join), Dir: *dir}
+	cfg := gossip.Config{Name: *name, Bind: *bind, Join: strings.Fields(*join), Dir: *dir, Key: []byte("0123456789abcdef")}
 	if err := run(cfg, flag.Args()); err != nil {
 		log.Fatal(err)
 	}
