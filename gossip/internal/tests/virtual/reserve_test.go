@@ -260,3 +260,26 @@ func TestReserveForDevice(t *testing.T) {
 		})
 	}
 }
+
+// A device that is not a client stays excluded during a short visit, but sees the newer keys.
+func TestReserveForVisitorThatIsNoClient(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newHoldCluster(t, "ab", func(cfg *gossip.Config) { cfg.DeadMargin = 1 })
+		c.nodes["device"] = fixture.StartAlone(t, "device")
+		poll := func() {
+			errs, _ := syncBoth(t.Context(), c.nodes["a"], c.nodes["device"], gossip.SyncConfig{})
+			awaitSync(t, errs)
+		}
+		c.nodes["device"].Set(t, "note", "v")
+		poll()
+		time.Sleep(2 * pastRemoval)
+
+		c.nodes["a"].Set(t, "job", "queued")
+		poll()
+		time.Sleep(time.Second)
+		c.writeThenDelete("device", "a")
+		time.Sleep(2 * pastRemoval)
+		poll()
+		c.mustStayDeletedAfter(0)
+	})
+}
