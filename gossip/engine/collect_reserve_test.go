@@ -3,7 +3,9 @@ package engine_test
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -30,5 +32,36 @@ func TestMarkNeverMakesDeleteTooLarge(t *testing.T) {
 	}
 	if marked == 0 || unmarked == 0 {
 		t.Errorf("%d tombstones are marked and %d are not, want some of each", marked, unmarked)
+	}
+}
+
+// Collection waits for the members to agree on the seats, but not forever.
+func TestCollectionOutlastsChangingSeats(t *testing.T) {
+	t.Parallel()
+	cfg := collecting
+	cfg.RemoveAfter = 8 * time.Second
+	w := newWorld(t, 1, 3, cfg)
+	w.fill(3, "value")
+	w.converge(time.Minute)
+
+	var pinned uint64
+	changeSeatsFor := func(d time.Duration) {
+		const step = 50 * time.Millisecond
+		for range d / step {
+			pinned++
+			seats := []message.Seat{{Node: "other", Pinned: pinned}}
+			inject(t, w, w.nodes[0], &message.Message{Kind: message.Fin, From: w.nodes[1].e.Self(), Seats: seats})
+			w.run(step)
+		}
+	}
+
+	w.fill(3, "")
+	changeSeatsFor(cfg.RemoveAfter - time.Second)
+	if w.tombstones() == 0 {
+		t.Error("all tombstones were collected while the seats differed")
+	}
+	changeSeatsFor(cfg.RemoveAfter)
+	if got := w.tombstones(); got != 0 {
+		t.Errorf("%d tombstones remain after RemoveAfter, want 0", got)
 	}
 }
