@@ -48,6 +48,13 @@ func startPair(t *testing.T, opts ...fixture.Option) (net *memnet.Network, a, b 
 	return net, a, b
 }
 
+// freezeRate drops all further messages, and waits for those that are in flight. One of them could
+// still raise the rate.
+func freezeRate(net *memnet.Network) {
+	net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+	synctest.Wait()
+}
+
 // exhaust writes until p is throttled, and returns how many writes that took.
 func exhaust(t *testing.T, p *fixture.Node) int {
 	t.Helper()
@@ -120,7 +127,7 @@ func TestSetWaits(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		registry := prometheus.NewRegistry()
 		net, a, _ := startPair(t, fixture.Metrics(registry))
-		net.SetFaults(memnet.Faults{Loss: 1, Streams: true}) // freezes the rate
+		freezeRate(net)
 		exhaust(t, a)
 		rate := a.Status().Rates.Maximum
 		begin := time.Now()
@@ -160,7 +167,7 @@ func TestWritersAreServedInOrder(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		registry := prometheus.NewRegistry()
 		net, a, _ := startPair(t, fixture.Metrics(registry))
-		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+		freezeRate(net)
 		exhaust(t, a)
 		var mu sync.Mutex
 		var served []int
@@ -210,7 +217,7 @@ func TestOverwritingUnsentIsNotThrottled(t *testing.T) {
 	testutil.SkipIfShort(t)
 	bubble.Test(t, func(t *testing.T) {
 		net, a, b := startPair(t, func(c *gossip.Config) { c.RoundsOnly = true })
-		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+		freezeRate(net)
 		exhaust(t, a)
 		for i := range 1000 {
 			if err := a.Map.TrySet(t.Context(), "exhaust 0", fmt.Sprint(i)); err != nil {
@@ -243,7 +250,7 @@ func TestOverwritingUnsentIsNotThrottled(t *testing.T) {
 		}
 
 		// A key that was sent is throttled again.
-		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+		freezeRate(net)
 		exhaust(t, a)
 		if err := a.Map.TrySet(t.Context(), "first", "v"); !errors.Is(err, gossip.ErrThrottled) {
 			t.Errorf("TrySet of a key that was sent: %v, want ErrThrottled", err)
@@ -255,7 +262,7 @@ func TestOverwritingUnsentIsNotThrottled(t *testing.T) {
 func TestLargeWriteDelaysLaterWrites(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, a, _ := startPair(t)
-		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+		freezeRate(net)
 		n := exhaust(t, a)
 		begin := time.Now()
 		err := a.Map.Edit(t.Context(), func(e *model.MapEdit[string]) (err error) {
@@ -282,7 +289,7 @@ func TestThrottleMetrics(t *testing.T) {
 				c.Flow = gossip.FlowOff
 			}
 		})
-		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+		freezeRate(net)
 		exhaust(t, a)
 		for i := range 7 {
 			go func() { _ = a.Map.Set(t.Context(), fmt.Sprint("waits ", i), "v") }()
@@ -522,7 +529,7 @@ func TestClosingWakesWriters(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				net, a, _ := startPair(t)
-				net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+				freezeRate(net)
 				exhaust(t, a)
 				errs := make(chan error, 5)
 				for i := range cap(errs) {
