@@ -21,8 +21,8 @@
 //	return links.Send("b", []byte("hello")) // does not block
 //
 // The first message to a peer opens a connection, which both ends then use. [Links.Keep] opens
-// connections in advance and reopens them when they break. Heartbeats detect connections that have
-// silently stopped working.
+// connections in advance and reopens them when they break. Heartbeats and TCP's keepalives detect
+// connections that have silently stopped working.
 //
 // A message arrives intact or not at all, and messages on one connection arrive in order. If a
 // connection breaks, the messages in flight are lost, and queued messages use the next connection.

@@ -1,5 +1,21 @@
 package stream
 
+import "net"
+
+// Handshake opens a link to a peer on raw, and leaves its frames to the caller.
+func (l *Links) Handshake(raw net.Conn, peer string) error {
+	_, err := l.newHandshake(raw, true).dial(peer)
+	return err
+}
+
+// ProbesWithTCP reports whether the connection to a peer rests, and relies on TCP's keepalives.
+func (l *Links) ProbesWithTCP(peer string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	k := l.links[peer]
+	return k != nil && k.conn != nil && k.conn.tcpProbes
+}
+
 // SetRekeyAfter makes encrypted connections be replaced after the given number of bytes.
 func (l *Links) SetRekeyAfter(bytes uint64) { l.rekeyAfter = bytes }
 

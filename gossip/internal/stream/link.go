@@ -3,6 +3,7 @@ package stream
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 )
 
@@ -253,6 +254,14 @@ func (l *Links) beginWrite(k *link) (size int) {
 		k.idleFor = 0
 	}
 	k.quietFor = 0
+
+	hasMessage := slices.ContainsFunc(k.batch, k.conn.carries)
+	if hasMessage || k.heartbeatDue {
+		k.conn.owesAnswer.Store(false)
+	}
+	if hasMessage {
+		k.conn.awaitsAnswer.Store(true)
+	}
 	if k.heartbeatDue {
 		k.heartbeatDue = false
 		k.conn.appendHeartbeat(k.kept)

@@ -23,7 +23,8 @@ type Links struct {
 	instance   instance
 	count      counters
 	logs       *logqueue.Queue
-	rekeyAfter uint64 // bytes written before a connection is replaced; tests lower it
+	rekeyAfter uint64       // bytes written before a connection is replaced; tests lower it
+	ticker     *time.Ticker // see tick
 
 	ctx    context.Context // canceled when Close begins
 	cancel context.CancelFunc
@@ -66,6 +67,7 @@ func New(cfg Config) (*Links, error) {
 		_, _ = rand.Read(l.instance[:]) // never fails
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
+	l.ticker = time.NewTicker(l.cfg.tick())
 	l.wg.Go(l.runTicker)
 	return l, nil
 }
@@ -114,7 +116,7 @@ func (l *Links) send(peer string, m outgoing) error {
 		l.count.inc(dropSendFull)
 		return fmt.Errorf("stream: to %s: %w", peer, transport.ErrQueueFull)
 	} else if k.isUnused() {
-		l.makeRoomOnDemand(l.cfg.Timeout / timeoutTicks) // unlike a packet, a message opens a link in any case
+		l.makeRoomOnDemand(l.cfg.tick()) // unlike a packet, a message opens a link in any case
 	}
 	k.queue = append(k.queue, m)
 	k.bytes += m.size

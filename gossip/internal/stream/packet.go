@@ -37,9 +37,12 @@ func (l *Links) admitPacket(k *link, peer string) error {
 	return fmt.Errorf("stream: packet to %s: %w", peer, transport.ErrQueueFull)
 }
 
+// carries reports whether m is written to c, which a packet for another process is not.
+func (c *conn) carries(m outgoing) bool { return m.packetFor == nil || *m.packetFor == c.instance }
+
 // appendPacket adds a packet to the write buffer, unless it is meant for another process.
 func (c *conn) appendPacket(m outgoing) {
-	if *m.packetFor != c.instance {
+	if !c.carries(m) {
 		return
 	}
 	c.buf = append(binary.BigEndian.AppendUint32(c.buf, packetFlags|uint32(len(m.msg))), m.msg...)
