@@ -54,6 +54,6 @@
 //     writes to the fields race. Tested by TestSuccessorReplacesAtOnce, in part.
 //   - backlog.go: An announcement is queued under the member's name before NotifyJoin runs. A
 //     message that fits in no packet stays queued, so memberlist's own queue metric counts each
-//     withdrawn announcement. After a change, joins cost more traffic. Tested by
-//     TestBurstOfMembers.
+//     withdrawn announcement. A GossipInterval of 0 stops only memberlist's gossip timer. After a
+//     change, joins cost more traffic. Tested by TestBurstOfMembers and TestGossipSpreadsNews.
 package mlwire
