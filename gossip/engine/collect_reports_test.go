@@ -254,3 +254,29 @@ func TestHurriedRoundsFavorNeighborsThatLackReports(t *testing.T) {
 		t.Errorf("%d of %d rounds chose a neighbor that lacks the report, want well over %d, but not all", hits, draws, even)
 	}
 }
+
+// Release 0.13 cannot read short reports, and neither can its reader of a recorded stream.
+func TestWhoGetsShortReports(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"member", "member of 0.13", "stream peer"} {
+		w := newCollectingWorld(t, 3)
+		n := w.nodes[0]
+		w.mustWrite(n, "s", "k", "")
+		w.until(time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
+
+		peer := w.start("peer", 1, collecting)
+		peer.e.SetPeer(w.now, n.name, engine.PeerAlive)
+		if kind == "stream peer" {
+			n.e.SetGuest(w.now, "peer", true)
+		} else {
+			n.e.SetPeer(w.now, "peer", engine.PeerAlive)
+		}
+		request := peer.e.Meet(w.now, n.name).Send[0].Message
+		request.FromOldRelease = kind == "member of 0.13"
+
+		ack := inject(t, w, n, request).Send[0].Message
+		if want := kind == "member"; len(ack.Reports) == 0 || ack.ShortReports != want {
+			t.Errorf("%s: got %d reports with ShortReports = %t, want some with %t", kind, len(ack.Reports), ack.ShortReports, want)
+		}
+	}
+}

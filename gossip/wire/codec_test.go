@@ -53,7 +53,9 @@ func TestEveryFieldIsEncoded(t *testing.T) {
 	t.Parallel()
 	c := New("test")
 	seen := map[string]bool{}
-	for _, m := range append(samples(), absenceSample(testAbsence)) {
+	for _, m := range append(samples(), absenceSample(testAbsence), reportsSample(true), &message.Message{
+		Kind: message.Syn, From: clock.Replica{Node: "a"}, FromOldRelease: true,
+	}) {
 		got, err := c.Decode(c.Encode(m))
 		if err != nil || !reflect.DeepEqual(got, m) {
 			t.Errorf("%v: decoded\n%+v, %v, want\n%+v", m.Kind, got, err, m)

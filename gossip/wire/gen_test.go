@@ -203,6 +203,8 @@ func (g gen) message(kind message.Kind) *message.Message {
 	}
 	m.Starting, m.Incomplete, m.Leaving = g.bool(), g.bool(), g.bool()
 	m.Clean, m.Stale = g.bool(), g.bool()
+	m.ShortReports = g.bool()
+	m.FromOldRelease = g.bool()
 	if g.bool() {
 		m.Stranded = 100*24*time.Hour + time.Millisecond
 	}
@@ -240,7 +242,16 @@ func (g gen) message(kind message.Kind) *message.Message {
 		m.Retired = append(m.Retired, t)
 	}
 	for i := range m.Reports {
-		m.Reports[i].Seats = g.number()
+		r := &m.Reports[i]
+		r.Seats = g.number()
+		if i > 0 && g.bool() {
+			r.Safe = m.Reports[i-1].Safe
+		}
+		if i > 0 && g.bool() {
+			r.View = m.Reports[i-1].View
+			r.Outside = m.Reports[i-1].Outside
+			r.Seats = m.Reports[i-1].Seats
+		}
 	}
 	for i := range m.Retired {
 		t := &m.Retired[i]

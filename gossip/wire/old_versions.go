@@ -51,3 +51,15 @@ func checkSender(version uint64, m *message.Message) error {
 	}
 	return fmt.Errorf("%w: node %q runs release 0.6 or earlier; %s", ErrVersion, m.From.Node, release.Advice)
 }
+
+// oldRelease writes the field in which release 0.13 announces its limit on the size of an update.
+// That limit is never 0, and later releases write 0.
+func (w *writer) oldRelease(isOld bool) {
+	if isOld {
+		w.uint(1)
+	} else {
+		w.uint(0)
+	}
+}
+
+func (r *reader) oldRelease() bool { return r.uint("release field") != 0 }

@@ -18,6 +18,7 @@ type route struct {
 	overtaken uint16 // times that other links were first since the source last was
 	offTree   bool   // the newest updates came from an exchange
 	unproven  bool   // the route was reset, and no new source has been first twice yet
+	narrowed  bool   // some links have skipped the first updates; see Links.Narrow
 
 	generation uint32  // Links.generation when the sets below were last valid
 	prunedOut  linkSet // links over which this node does not send the replica
@@ -113,6 +114,36 @@ func (ls *Links) BorrowTrees(r *Replica, others ...*Replica) {
 	}
 }
 
+// IsSubstitutable reports whether other links can deliver what this one leaves out.
+func (l *Link) IsSubstitutable() bool { return !l.Fixed && !l.Background }
+
+// Narrow makes the substitutable links skip the first updates of r, except those to the given peers.
+func (ls *Links) Narrow(r *Replica, peers []string) {
+	for _, l := range ls.sorted {
+		if l.IsSubstitutable() && !slices.Contains(peers, l.Peer) {
+			l.Advance(r, r.Known())
+		}
+	}
+
+	rt := ls.route(r)
+	rt.narrowed = true
+	ls.setRoute(r, rt)
+}
+
+// Widen undoes [Links.Narrow], and reports whether r was narrowed. The links send the first updates
+// together with the next ones, which could otherwise overtake them.
+func (ls *Links) Widen(r *Replica) bool {
+	if !ls.routes[r].narrowed {
+		return false
+	}
+
+	rt := ls.route(r)
+	rt.narrowed = false
+	ls.setRoute(r, rt)
+	ls.Resend(r, 0)
+	return true
+}
+
 // RecordFirst records that a live message from a peer delivered new updates of r.
 //
 // One such message does not replace the source. The peer may be a child in the tree that got the
@@ -146,7 +177,7 @@ func (ls *Links) RecordFlood(r *Replica, peer string) {
 		ls.RecordFirst(r, peer)
 		return
 	}
-	ls.setRoute(r, route{unproven: rt.unproven})
+	ls.setRoute(r, route{unproven: rt.unproven, narrowed: rt.narrowed})
 }
 
 // RecordDirect makes the writer of r its source, because no route is shorter.
@@ -193,14 +224,14 @@ func (rt route) isWithheld() bool { return rt.offTree && rt.source == "" }
 // IsWithheld reports whether some links leave out the newest updates of r, because those came from
 // an exchange and r has no source.
 func (ls *Links) IsWithheld(r *Replica) bool {
-	return ls.routes[r].isWithheld() && slices.ContainsFunc(ls.sorted, func(l *Link) bool { return !l.Fixed && !l.Background })
+	return ls.routes[r].isWithheld() && slices.ContainsFunc(ls.sorted, (*Link).IsSubstitutable)
 }
 
 // Resend makes the links that withheld updates of r send those after the version from.
 func (ls *Links) Resend(r *Replica, from clock.Version) {
 	ls.MarkFresh(r)
 	for _, l := range ls.sorted {
-		if !l.Fixed && !l.Background {
+		if l.IsSubstitutable() {
 			l.sent[r] = min(l.cursor(r), from)
 		}
 	}

@@ -55,6 +55,20 @@ func (n *Neighbors) Wanted() []string {
 	return names
 }
 
+// Closest returns the names that follow and precede this node on the ring, and the first of the
+// others by hash. It returns all names if there are no more than three.
+func (n *Neighbors) Closest(names []string) []string {
+	if len(names) <= 3 {
+		return names
+	}
+
+	ring := slices.Clone(names)
+	slices.SortFunc(ring, func(a, b string) int { return compareRanks(n.onRing(a), n.onRing(b)) })
+	last := len(ring) - 1
+	hashed := slices.MinFunc(ring[1:last], func(a, b string) int { return compareRanks(n.byHash(a), n.byHash(b)) })
+	return []string{ring[0], ring[last], hashed}
+}
+
 // A rankedName is a node name and its sort key.
 type rankedName struct {
 	name string
