@@ -236,3 +236,56 @@ func TestTrimKeepsValueWhoseSuccessorIsWithdrawn(t *testing.T) {
 		t.Errorf("the relay has k = %q after the trim, want v1", got)
 	}
 }
+
+// A relay sends a deleted value in a comparison, and then drops it together with its tombstone,
+// which the peer has yet to ask for. That comparison must not make the peer clean.
+func TestResyncOutlastsTrimOfRelay(t *testing.T) {
+	t.Parallel()
+	w := newManualWorld(t, 4)
+	author, deleter, relay, newcomer := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
+	w.startRelaying(relay)
+	w.mustWrite(author, "s", "kept", "value")
+	w.syncOnce(newcomer, author)
+	w.mustWrite(author, "s", "k", "value")
+	w.syncOnce(deleter, author)
+	w.syncOnce(relay, author)
+	w.mustWrite(deleter, "s", "k", "")
+	w.syncOnce(author, deleter)
+	w.syncOnce(deleter, relay)
+	w.forceCollection(author)
+	w.forceCollection(deleter)
+
+	// The newcomer gets the whole vector, but its resync breaks off before the comparison.
+	w.intercept = func(m *message.Message, _ *delivery) bool { return m.Kind != message.Repair }
+	w.resyncOnce(newcomer, deleter)
+	w.now = w.now.Add(2 * time.Second)
+	w.tickUnheard(newcomer)
+
+	var held []delivery
+	w.intercept = func(m *message.Message, d *delivery) bool {
+		asksForTombstone := m.Kind == message.Repair && m.From == newcomer.e.Self() &&
+			m.Repair.Phase == message.RepairAsk && m.Repair.Range.Replica == deleter.e.Self()
+		if asksForTombstone {
+			held = append(held, *d)
+		}
+		return !asksForTombstone
+	}
+	w.syncOnce(newcomer, relay)
+	for range 3 {
+		w.syncOnce(relay, author)
+	}
+	if len(held) == 0 || newcomer.valueOf("k") == "" || relay.status().Updates != 1 {
+		t.Fatalf("%d requests are held, the newcomer has k = %q, and the relay retains %d updates; want some, the value, and 1",
+			len(held), newcomer.valueOf("k"), relay.status().Updates)
+	}
+
+	w.intercept = nil
+	w.queue = held
+	w.drain()
+	wantDirtyOrDeleted(t, newcomer, "k")
+
+	w.resyncOnce(newcomer, relay)
+	if got := newcomer.valueOf("k"); got != "" || !newcomer.e.Clean() {
+		t.Errorf("after another resync, the newcomer has k = %q, clean %t; want the key deleted, and clean", got, newcomer.e.Clean())
+	}
+}
