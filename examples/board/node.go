@@ -67,6 +67,7 @@ func start(ctx context.Context, name, addr string, o options, join []string) (n 
 	if n.listener, err = net.Listen("tcp", addr); err != nil {
 		return nil, err
 	}
+	// The cluster name keeps out other keyless programs on loopback.
 	if n.Node, err = gossip.Start(ctx, gossip.Config{Name: name, Cluster: "board", Bind: "127.0.0.1:0", Join: join}); err != nil {
 		return nil, errors.Join(err, n.listener.Close())
 	}

@@ -12,7 +12,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -27,7 +26,10 @@ import (
 )
 
 func main() {
-	cfg := gossip.Config{Cluster: "cache", Tags: map[string]string{"role": "cache"}, Logger: slog.Default()}
+	cfg := gossip.Config{
+		Cluster: "cache",                            // keeps out other keyless programs on loopback
+		Tags:    map[string]string{"role": "cache"}, // marks the members that own pages
+	}
 	flag.StringVar(&cfg.Name, "name", "", "stable node `name`, unique in the cluster (required)")
 	flag.StringVar(&cfg.Bind, "bind", "127.0.0.1:7946", "`host:port` to listen on for other nodes")
 	join := flag.String("join", "", "comma-separated `addresses` of nodes to join")

@@ -84,6 +84,7 @@ func (f fleet) start(ctx context.Context, m *member) error {
 		}
 	}
 	registry := prometheus.NewRegistry()
+	// The cluster name keeps out other keyless programs on loopback.
 	config := gossip.Config{Name: m.name, Cluster: cluster, Metrics: registry}
 	if m.faults == nil {
 		config.Bind, config.Join = m.addr, join

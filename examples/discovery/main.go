@@ -48,7 +48,7 @@ func main() {
 func run() (err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	cfg := gossip.Config{Name: *name, Bind: *bind, Logger: slog.Default()}
+	cfg := gossip.Config{Name: *name, Bind: *bind}
 	if *join != "" {
 		cfg.Join = strings.Split(*join, ",")
 	}

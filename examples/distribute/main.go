@@ -35,7 +35,8 @@ type options struct {
 
 func main() {
 	var o options
-	cfg := gossip.Config{Cluster: "distribute", Logger: slog.Default()}
+	// The cluster name keeps out other keyless programs on loopback.
+	cfg := gossip.Config{Cluster: "distribute"}
 	flag.StringVar(&cfg.Name, "name", "", "stable node `name`, unique in the cluster (required)")
 	flag.StringVar(&cfg.Bind, "bind", "127.0.0.1:7946", "`host:port` to listen on for other nodes")
 	join := flag.String("join", "", "comma-separated `addresses` of nodes to join")
@@ -52,7 +53,6 @@ func main() {
 	}
 	// The node is stored too, so that the pins survive a restart of all nodes.
 	cfg.Join, cfg.Dir = cmdline.SplitList(*join), filepath.Join(o.dir, "node")
-	slog.SetLogLoggerLevel(slog.LevelWarn) // other records would disturb the progress bars
 	keys, err := readKeys()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "distribute:", err)
@@ -87,7 +87,7 @@ func run(ctx context.Context, cfg gossip.Config, o options) error {
 	if err := node.Attach("files", &files); err != nil {
 		return err
 	}
-	store, err := blob.Open(ctx, node, blob.Config{Dir: filepath.Join(o.dir, "blobs"), Logger: cfg.Logger})
+	store, err := blob.Open(ctx, node, blob.Config{Dir: filepath.Join(o.dir, "blobs")})
 	if err != nil {
 		return err
 	}

@@ -47,6 +47,7 @@ func runCluster(ctx context.Context, o options, v view) error {
 
 // start starts or restarts node i.
 func (f *fleet) start(ctx context.Context, i int) error {
+	// The cluster name keeps out other keyless programs on loopback.
 	cfg := gossip.Config{Name: fmt.Sprintf("n%d", i+1), Cluster: cluster, Bind: "127.0.0.1:0"}
 	if i > 0 {
 		cfg.Join = f.addrs[:1]

@@ -35,7 +35,7 @@ import (
 )
 
 func main() {
-	cfg := gossip.Config{Logger: slog.Default()}
+	cfg := gossip.Config{Logger: slog.Default()} // also logs the members that come and go
 	flag.StringVar(&cfg.Name, "name", "", "stable node `name`, unique in the cluster (required)")
 	flag.StringVar(&cfg.Cluster, "cluster", "shards", "`name` of the cluster, the same on all nodes")
 	flag.StringVar(&cfg.Bind, "bind", "127.0.0.1:7946", "`host:port` to listen on for other nodes")

@@ -89,6 +89,20 @@ func TestIndexListsEveryPage(t *testing.T) {
 	}
 }
 
+// Users need only the page of guarantees. The list of exceptions is for contributors.
+func TestGuideDoesNotLinkToExceptions(t *testing.T) {
+	for name, p := range readPages(t) {
+		if strings.HasPrefix(name, designDir+"/") {
+			continue
+		}
+		for _, target := range p.links() {
+			if strings.Contains(target, "design/exceptions.md") {
+				t.Errorf("%s links to %s", name, target)
+			}
+		}
+	}
+}
+
 func TestCitedTestsExist(t *testing.T) {
 	const testName = `((?:Test|Benchmark|Fuzz|Example)[A-Z_]\w*)`
 	declaration, citation := regexp.MustCompile(`(?m)^func `+testName), regexp.MustCompile(`(?:^|[^.\w])`+testName)

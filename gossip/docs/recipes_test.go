@@ -20,7 +20,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// The rest of this file is copied from the manual, so that other tests can run it.
+// The rest of this file has the manual's recipes, so that other tests can run them. The manual shows
+// those listed here, and links to the others.
 func TestRecipesMatchManual(t *testing.T) {
 	source, err := os.ReadFile("recipes_test.go")
 	must(t, err)
@@ -28,8 +29,8 @@ func TestRecipesMatchManual(t *testing.T) {
 	pages := readPages(t)
 	for start, name := range map[string]string{
 		"type Entry": "memberlist.md", "calls :=": "services.md", "isCache :=": "services.md",
-		"func backUp": "persistence.md", "func recoverFlags": "persistence.md", "const day": "data-types.md",
-		"func readServer": "data-types.md", "func startWatch": "data-types.md", "func resetExpiring": "data-types.md",
+		"func backUp": "persistence.md", "const day": "data-types.md",
+		"func resetExpiring": "data-types.md",
 	} {
 		if !slices.ContainsFunc(pages[guideDir+"/"+name].samples, func(s sample) bool {
 			return strings.HasPrefix(s.code, start) && strings.Contains(squeeze(string(source)), squeeze(s.code))
@@ -112,6 +113,7 @@ func backUp(ctx context.Context, node *gossip.Node, path string) error {
 	return os.Rename(f.Name(), path)
 }
 
+// recoverFlags copies the named flags from a backup into the running cluster.
 func recoverFlags(ctx context.Context, backup io.Reader, live *model.Map[bool], names ...string) error {
 	old, err := gossip.OpenBackup(ctx, backup)
 	if err != nil {
@@ -152,11 +154,13 @@ func weeklyVisits(visits *model.Counter, page string) (sum int64) {
 	return sum
 }
 
+// readServer reads a record that is split over two keys. A record that lacks one counts as deleted.
 func readServer(parts *model.Map[string], name string) (addr, load string, ok bool) {
 	found := parts.GetAll(name+"/addr", name+"/load")
 	return found[name+"/addr"], found[name+"/load"], len(found) == 2
 }
 
+// reportLoad updates one part of a record, and restores the other part if it is missing.
 func reportLoad(ctx context.Context, parts *model.Map[string], name, addr, load string) error {
 	return parts.Edit(ctx, func(e *model.MapEdit[string]) error {
 		if old, ok := e.Get(name + "/addr"); !ok || old != addr {
@@ -168,6 +172,7 @@ func reportLoad(ctx context.Context, parts *model.Map[string], name, addr, load 
 	})
 }
 
+// startWatch calls handle for each change of m that happens after startWatch has returned.
 func startWatch(ctx context.Context, m *model.Map[string], handle func(model.MapChange[string])) error {
 	began, ended := make(chan struct{}), make(chan struct{})
 	go func() {

@@ -47,7 +47,7 @@ func testFaultyBridge(t *testing.T, perZone int, e event) {
 
 				wait, limit := c.allowance(c.backlog()), 8*time.Second
 				if perZone == largeZone && e == outage && name == "slow" && zone == "a" {
-					// See "Exceptions for bridges" in design/exceptions.md. If no node bypassed
+					// See "Slow bridges" in design/protocol.md. If no node bypassed
 					// the bridge, the zone would be a minute behind after this wait.
 					wait += 5 * largeZone * time.Second
 					limit = 2 * largeZone * time.Second
