@@ -280,3 +280,33 @@ func TestWhoGetsShortReports(t *testing.T) {
 		}
 	}
 }
+
+// Receiving a report hurries no rounds, and scheduled partners are seldom neighbors. Each round still
+// passes it on to one more neighbor.
+func TestEachRoundRelaysReportsToANeighbor(t *testing.T) {
+	t.Parallel()
+	w := newCollectingWorld(t, 40)
+	n := w.nodes[0]
+	author := w.neighborOf(n)
+	news := newMessage(message.Fin, 1)
+	news.From = author.e.Self()
+	news.Reports = []message.Report{{Member: news.From, HLC: n.e.Now(w.now)}}
+	inject(t, w, n, news)
+
+	told := map[string]bool{}
+	w.intercept = func(m *message.Message, d *delivery) bool {
+		isOwn := m.From == n.e.Self()
+		if isOwn && len(m.Reports) > 0 && w.pipes[[2]string{n.name, d.to}] != nil {
+			told[d.to] = true
+		}
+		return isOwn || m.Kind == message.Ack // only n starts exchanges
+	}
+	want := n.e.Links() - 1
+	for range want {
+		w.advance(n.due().Sub(w.now) + time.Millisecond)
+	}
+	delete(told, author.name)
+	if len(told) != want {
+		t.Errorf("%d rounds brought the report to %d neighbors, want %d", want, len(told), want)
+	}
+}
