@@ -60,7 +60,7 @@ func TestWatchIsBounded(t *testing.T) {
 		if n++; n == 5 {
 			write(10, 500)
 			w := h.Watches[0]
-			if got, want := w.Len(), 10+10; got != want {
+			if got, want := w.Len(), 10+10+32; got != want {
 				t.Errorf("the watch keeps %d entries, want %d", got, want)
 			}
 			if got := model.BufferCap(w); got > 2048 {
@@ -68,7 +68,7 @@ func TestWatchIsBounded(t *testing.T) {
 			}
 		}
 	}
-	if n != 20 {
-		t.Errorf("%d changes, want 20: the state, and each key once more", n)
+	if n != 20+2*32 {
+		t.Errorf("%d changes, want 84: the state, each key once more, and 32 keys that came and went", n)
 	}
 }

@@ -295,7 +295,7 @@ func TestRegisterWatch(t *testing.T) {
 			must(t, m.Delete(ctx, "y"))
 		}
 	}
-	if want := []string{"x 1true", "y 1false", "x 2 1true", "yfalse"}; !slices.Equal(got, want) {
+	if want := []string{"x 1true", "y 1false", "x 2 1true", "z 3true", "ztrue", "yfalse"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -52,9 +52,11 @@ func TestWatchTimeline(t *testing.T) {
 		{name: "latest change per key, in order", steps: []string{"a=1 b=1 a=2 c=1", "a=3 c b=2 c=2 a=4"},
 			want: []string{"x: → 0", "b: → 1, a: → 2, c: → 1", "b: 1 → 2, c: 1 → 2, a: 2 → 4"}},
 		{name: "set and deleted before being reported", steps: []string{"a=1 b=1 a", "b=2 b", "c=1 c", "d=1"},
-			want: []string{"x: → 0", "b: → 1", "b: 1 →", "d: → 1"}},
+			want: []string{"x: → 0", "b: → 1, a: → 1, a: 1 →", "b: 1 →", "c: → 1, c: 1 →", "d: → 1"}},
 		{name: "deleted and set again", steps: []string{"a=1", "a a=2", "a a=3 a"},
 			want: []string{"x: → 0", "a: → 1", "a: 1 → 2", "a: 2 →"}},
+		{name: "changed back", steps: []string{"a=1", "a=2 a=1", "a a=1", "a=1 a=1"},
+			want: []string{"x: → 0", "a: → 1", "a: 1 → 2, a: 2 → 1", "a: 1 →, a: → 1", "a: 1 → 1"}},
 		{name: "prefix", cfg: model.WatchConfig{Prefix: "a", State: true}, before: "b=1 ab=1 a=1",
 			steps: []string{"b=2 aa=1 c=1", "ab c", "b"}, want: []string{"a: → 1, ab: → 1", "aa: → 1", "ab: 1 →"}},
 		{name: "same value", cfg: model.WatchConfig{State: true}, before: "a=1", steps: []string{"a=1"}, want: []string{"a: → 1", "a: 1 → 1"}},
@@ -236,7 +238,7 @@ func TestWatchExpiry(t *testing.T) {
 			break
 		}
 	}
-	want := []string{"a: → ttl", "a: ttl →", "c: → ttl", "c: ttl → stays", "a: → ttl,", "d: → ttl", "d: ttl →,", "a: ttl → new"}
+	want := []string{"a: → ttl", "a: ttl →", "b: → ttl,", "b: ttl →,", "c: → ttl", "c: ttl → stays", "a: → ttl,", "d: → ttl", "d: ttl →,", "a: ttl → new"}
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("got\n%q\nwant\n%q", got, want)
 	}

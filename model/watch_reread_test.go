@@ -1,0 +1,381 @@
+package model_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/driver"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
+)
+
+// A rereadSubject presents a data type as a map of strings, in which "" is a missing value.
+type rereadSubject struct {
+	write func(key, value string) error // value is "", "1", or "2"
+	read  func(key string) string
+	// watch passes each change to body, as a function from the key's old value to its new one.
+	watch func(body func(key string, apply func(string) string, more bool))
+}
+
+var withState = model.WatchConfig{State: true}
+
+// replace returns a change that expects the value old.
+func replace(old, value string) func(string) string {
+	return func(had string) string {
+		if had != old {
+			return fmt.Sprintf("a change from %q, applied to %q", old, had)
+		}
+		return value
+	}
+}
+
+// choose returns value if ok is set, and otherwise "".
+func choose(ok bool, value any) string {
+	if !ok {
+		return ""
+	}
+	return fmt.Sprint(value)
+}
+
+var rereadSubjects = map[string]func(context.Context) rereadSubject{
+	"Map": func(ctx context.Context) (s rereadSubject) {
+		var m model.Map[string]
+		testhost.Attach(&m)
+		s.write = func(key, value string) error {
+			if value == "" {
+				return m.Delete(ctx, key)
+			}
+			return m.Set(ctx, key, value)
+		}
+		s.read = func(key string) string {
+			value, _ := m.Get(key)
+			return value
+		}
+		s.watch = func(body func(string, func(string) string, bool)) {
+			var last model.MapChange[string]
+			for c := range m.Watch(ctx, withState) {
+				if c.Old != c.Value { // a filter must not hide a change that was undone
+					body(c.Key, replace(c.Old, c.Value), c.More)
+					last = c
+				} else if !c.More && last.More {
+					body("", replace("", ""), false)
+					last = c
+				}
+			}
+		}
+		return s
+	},
+	"Set": func(ctx context.Context) (s rereadSubject) {
+		var m model.Set[string]
+		testhost.Attach(&m)
+		s.write = func(key, value string) error {
+			if value == "" {
+				return m.Remove(ctx, "set", key)
+			}
+			return m.Add(ctx, "set", key)
+		}
+		s.read = func(key string) string { return choose(m.Contains("set", key), 1) }
+		s.watch = func(body func(string, func(string) string, bool)) {
+			for c := range m.Watch(ctx, withState) {
+				body(c.Elem, replace(choose(c.Deleted, 1), choose(!c.Deleted, 1)), c.More)
+			}
+		}
+		return s
+	},
+	"Counter": func(ctx context.Context) (s rereadSubject) {
+		var m model.Counter
+		testhost.Attach(&m)
+		s.write = func(key, value string) error {
+			if value == "" {
+				return m.Delete(ctx, key)
+			}
+			return m.Add(ctx, key, int64(value[0]-'0')-m.Value(key))
+		}
+		s.read = func(key string) string { return choose(m.Value(key) != 0, m.Value(key)) }
+		s.watch = func(body func(string, func(string) string, bool)) {
+			for c := range m.Watch(ctx, withState) {
+				body(c.Name, replace(choose(c.Old != 0, c.Old), choose(c.Value != 0, c.Value)), c.More)
+			}
+		}
+		return s
+	},
+	"Register": func(ctx context.Context) (s rereadSubject) {
+		var m model.Register[string]
+		testhost.Attach(&m)
+		show := func(siblings []model.Sibling[string]) (all string) {
+			for _, s := range siblings {
+				all += s.Value
+			}
+			return all
+		}
+		s.write = func(key, value string) error {
+			if value == "" {
+				return m.Delete(ctx, key)
+			}
+			return m.Set(ctx, key, value)
+		}
+		s.read = func(key string) string { return show(m.Values(key)) }
+		s.watch = func(body func(string, func(string) string, bool)) {
+			for c := range m.Watch(ctx, withState) {
+				body(c.Name, func(string) string { return show(c.Values) }, c.More)
+			}
+		}
+		return s
+	},
+	"List": func(ctx context.Context) (s rereadSubject) {
+		var m model.List[string]
+		testhost.Attach(&m)
+		s.write = func(key, value string) error {
+			return resize(m.Len(key), value,
+				func(at int) error { return m.Insert(ctx, key, at, "x") },
+				func(at int) error { return m.Remove(ctx, key, at, 1) })
+		}
+		s.read = func(key string) string { return strings.Repeat("x", m.Len(key)) }
+		s.watch = func(body func(string, func(string) string, bool)) {
+			for c := range m.Watch(ctx, withState) {
+				body(c.List, func(old string) string { return old[:c.At] + strings.Join(c.Added, "") + old[c.At+c.Removed:] }, c.More)
+			}
+		}
+		return s
+	},
+	"Text": func(ctx context.Context) (s rereadSubject) {
+		var m model.Text
+		testhost.Attach(&m)
+		s.write = func(key, value string) error {
+			return resize(m.Len(key), value,
+				func(at int) error { return m.Insert(ctx, key, at, "x") },
+				func(at int) error { return m.Remove(ctx, key, at, 1) })
+		}
+		s.read = func(key string) string { return strings.Repeat("x", m.Len(key)) }
+		s.watch = func(body func(string, func(string) string, bool)) {
+			for c := range m.Watch(ctx, withState) {
+				body(c.Text, func(old string) string { return old[:c.At] + c.Added + old[c.At+c.Removed:] }, c.More)
+			}
+		}
+		return s
+	},
+	// In the presence types, a key is a node, which loses its value by failing.
+	"Presence": func(ctx context.Context) (s rereadSubject) {
+		var m model.Presence[string]
+		h := attachMember(&m)
+		s.write = func(node, value string) error {
+			if value == "" {
+				h.setStanding(node, driver.Absent)
+				return nil
+			}
+			if !slices.ContainsFunc(h.Log, func(u *model.Update) bool { return u.Replica.Node == node }) {
+				h.Receive(presenceUpdate(node, 1, 1, value))
+			}
+			h.setStanding(node, driver.Present)
+			return nil
+		}
+		s.read = func(node string) string {
+			value, _ := m.Get(node)
+			return value
+		}
+		s.watch = func(body func(string, func(string) string, bool)) {
+			for c := range m.Watch(ctx, withState) {
+				body(c.Node, replace(c.Old, c.Value), c.More)
+			}
+		}
+		return s
+	},
+	"PresenceMap": func(ctx context.Context) (s rereadSubject) {
+		var m model.PresenceMap[string]
+		h := attachMember(&m)
+		writers := map[string]*model.PresenceMap[string]{}
+		hosts := map[string]*memberHost{}
+		written := map[string]string{}
+		s.write = func(node, value string) (err error) {
+			if writers[node] == nil {
+				writers[node] = &model.PresenceMap[string]{}
+				hosts[node] = &memberHost{Host: testhost.New(writers[node])}
+				hosts[node].Replica = clock.Replica{Node: node, Epoch: 1}
+				if err := writers[node].Bind(hosts[node]); err != nil {
+					return err
+				}
+			}
+			if value == "" && written[node] == "1" {
+				h.setStanding(node, driver.Absent)
+				return nil
+			}
+
+			sent := len(hosts[node].Log)
+			if value == "" {
+				err = writers[node].Delete(ctx, node)
+			} else if value != written[node] {
+				err = writers[node].Set(ctx, node, value)
+			}
+			written[node] = value
+			for _, u := range hosts[node].Log[sent:] {
+				h.Receive(u)
+			}
+			if h.standing[node] != driver.Present {
+				h.setStanding(node, driver.Present)
+			}
+			return err
+		}
+		s.read = func(node string) string { return maps.Collect(m.Get(node))[node] }
+		s.watch = func(body func(string, func(string) string, bool)) {
+			for c := range m.Watch(ctx, withState) {
+				body(c.Node, replace(c.Old, c.Value), c.More)
+			}
+		}
+		return s
+	},
+}
+
+// resize changes the length of a sequence to value, at its end.
+func resize(length int, value string, insert, remove func(at int) error) (err error) {
+	want := slices.Index([]string{"", "1", "2"}, value)
+	for ; length < want && err == nil; length++ {
+		err = insert(length)
+	}
+	for ; length > want && err == nil; length-- {
+		err = remove(length - 1)
+	}
+	return err
+}
+
+// A loop ends up current whether it applies the changes, reads everything again, or reads only the
+// reported keys again, although most of the writes that it sees are undone before it resumes.
+func TestWatchLoopsEndUpCurrent(t *testing.T) {
+	t.Parallel()
+	for name, open := range rereadSubjects {
+		t.Run(name, func(t *testing.T) {
+			for i := range 60 {
+				keys := 3
+				if i%10 == 0 {
+					keys = 150 // more than a batch has room for, if they come and go
+				}
+				seed := rand.Uint64()
+				if err := runRereads(open(t.Context()), keys, rand.New(rand.NewPCG(seed, 0))); err != nil {
+					t.Fatalf("%d keys, seed %d: %v", keys, seed, err)
+				}
+			}
+		})
+	}
+}
+
+// runRereads runs one watch. The test host ends it when it has nothing more to report.
+func runRereads(s rereadSubject, keys int, rng *rand.Rand) (err error) {
+	values := map[string]string{}
+	write := func(key, value string) {
+		values[key] = value
+		if err == nil {
+			err = s.write(key, value)
+		}
+	}
+	writeSome := func() {
+		for range rng.IntN(2 * keys) {
+			write(fmt.Sprint("k", rng.IntN(keys)), []string{"", "", "1", "2"}[rng.IntN(4)])
+		}
+	}
+	write("first", "1")
+	writeSome()
+
+	replayed, rereadAll, rereadKeys := map[string]string{}, map[string]string{}, map[string]string{}
+	var reported []string
+	rounds := 1 + rng.IntN(4)
+	s.watch(func(key string, apply func(string) string, more bool) {
+		replayed[key] = apply(replayed[key])
+		reported = append(reported, key)
+		if more {
+			return
+		}
+
+		before := maps.Clone(values)
+		rounds--
+		if rounds >= 0 {
+			writeSome()
+		}
+		for key := range values {
+			rereadAll[key] = s.read(key)
+		}
+		for _, key := range reported {
+			rereadKeys[key] = s.read(key)
+		}
+		reported = nil
+		for _, key := range slices.Sorted(maps.Keys(values)) {
+			staysChanged := rounds > 0 && rng.IntN(3) == 0
+			if values[key] != before[key] && !staysChanged {
+				write(key, before[key])
+			}
+		}
+	})
+
+	for key := range values {
+		if want := s.read(key); replayed[key] != want || rereadAll[key] != want || rereadKeys[key] != want {
+			return fmt.Errorf("%s is %q after replaying, %q after reading all keys, and %q after reading the reported ones; want %q",
+				key, replayed[key], rereadAll[key], rereadKeys[key], want)
+		}
+	}
+	return err
+}
+
+// A value that is renewed too late was missing in between, even if the host has not expired it.
+func TestWatchReportsLateRenewal(t *testing.T) {
+	t.Parallel()
+	var m model.Map[string]
+	h := testhost.Attach(&m)
+	renew := func(version clock.Version, at clock.Timestamp) {
+		u := update("b", version, at, "k", "v")
+		u.Expires = at + 10
+		h.Receive(u)
+	}
+	renew(1, 10)
+
+	var got []string
+	for c := range m.Watch(t.Context(), withState) {
+		got = append(got, formatChange(c))
+		switch len(got) {
+		case 1:
+			renew(2, 15)
+		case 2:
+			renew(3, 30)
+		}
+	}
+	if want := []string{"k: → v", "k: v → v", "k: v →,", "k: → v"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// A change wakes the loop even if undecodable values surround it.
+func TestWatchWakesAmongUndecodableValues(t *testing.T) {
+	t.Parallel()
+	good := string([]byte{7}) // msgpack
+	for name, tt := range map[string]struct {
+		noise int    // keys that come and go first
+		last  string // the value that replaces the good one
+	}{"many come and go": {noise: 100}, "overwritten": {last: "bad"}} {
+		var m model.Map[int]
+		h := testhost.Attach(&m)
+		var version clock.Version
+		receive := func(key, value string) {
+			version++
+			h.Receive(update("b", version, clock.Timestamp(version), key, value))
+		}
+		h.OnWatch = func() {
+			for i := range tt.noise {
+				receive(fmt.Sprint(i), "bad")
+				receive(fmt.Sprint(i), "")
+			}
+			receive("k", good)
+			receive("k", tt.last)
+		}
+
+		var got []string
+		for c := range m.Watch(t.Context(), model.WatchConfig{}) {
+			got = append(got, formatChange(c))
+		}
+		if want := []string{"k: → 7,", "k: 7 →"}; !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+	}
+}
