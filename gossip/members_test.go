@@ -42,7 +42,7 @@ func TestMemberEventsTimeline(t *testing.T) {
 		{[]transport.Member{a}, nil, "a+alive"},
 	} {
 		var got []string
-		for _, e := range seen.update(transport.Changes{Members: step.changed, Forgotten: step.forgotten}, maps.Keys(seen.byName)) {
+		for _, e := range seen.update(transport.Changes{Members: step.changed, Forgotten: step.forgotten}, false) {
 			if e.Joined {
 				got = append(got, e.Name+"+"+e.State.String())
 			} else {
@@ -61,8 +61,8 @@ func TestMemberEventsTimeline(t *testing.T) {
 // The event for a live member that the transport forgets has no metadata.
 func TestForgottenMemberHasNoMetadata(t *testing.T) {
 	seen := seenMembers{map[string]Member{}, func(m transport.Member) Member { return Member{Member: m, Metadata: []byte("web")} }}
-	seen.update(transport.Changes{Members: []transport.Member{{Name: "a"}}}, maps.Keys(seen.byName))
-	got := seen.update(transport.Changes{Forgotten: []string{"a"}}, maps.Keys(seen.byName))
+	seen.update(transport.Changes{Members: []transport.Member{{Name: "a"}}}, false)
+	got := seen.update(transport.Changes{Forgotten: []string{"a"}}, false)
 	if len(got) != 1 || got[0].State != transport.Left || got[0].Metadata != nil {
 		t.Errorf("events %+v, want one that says left, without metadata", got)
 	}
