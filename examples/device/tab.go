@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strconv"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/device/internal/bridge"
@@ -59,16 +61,22 @@ func exportEdits(ctx context.Context, readings *model.Map[int]) {
 
 // showChanges passes all readings to the page, at first and after each batch of changes.
 func showChanges(ctx context.Context, readings *model.Map[int]) {
+	shown := map[string]int{}
 	show := func() {
 		var rows []any
-		for key, value := range readings.Prefix("") {
-			rows = append(rows, []any{key, strconv.Itoa(value)})
+		for _, key := range slices.Sorted(maps.Keys(shown)) {
+			rows = append(rows, []any{key, strconv.Itoa(shown[key])})
 		}
 		bridge.Call("showReadings", rows)
 	}
 
-	show()
+	show() // the watch yields nothing for an empty map
 	for change := range readings.Watch(ctx, model.WatchConfig{State: true}) {
+		if change.Deleted {
+			delete(shown, change.Key)
+		} else {
+			shown[change.Key] = change.Value
+		}
 		if !change.More {
 			show()
 		}

@@ -9,6 +9,10 @@ import (
 // changeOverhead is the approximate memory of a change in a backlog, apart from its key and values.
 const changeOverhead = 256
 
+// maxUndone is the number of undone changes that a backlog keeps, because the client may have read their
+// keys in between. The events ahead of the backlog wake a client that reads all keys again.
+const maxUndone = 32
+
 // change is a change to one of the daemon's keys.
 type change = model.MapChange[[]byte]
 
@@ -18,11 +22,13 @@ type backlog struct {
 	changes list.List // of change, oldest first
 	byKey   map[string]*list.Element
 	bytes   int
+	undone  int // since the backlog was last empty
 }
 
 func (b *backlog) isEmpty() bool { return b.changes.Len() == 0 }
 
-// push appends c, and removes the previous change to its key. It drops both if they cancel out.
+// push appends c, and removes the previous change to its key. If they cancel out, it keeps both, up to
+// maxUndone times, and then drops both.
 func (b *backlog) push(c change, skipUnchanged bool) {
 	if c.StateEnd {
 		b.byKey = nil // the state before the marker must stay complete
@@ -30,12 +36,21 @@ func (b *backlog) push(c change, skipUnchanged bool) {
 		return
 	}
 	if e := b.byKey[c.Key]; e != nil {
-		previous := b.remove(e)
-		c.Old, c.Existed = previous.Old, previous.Existed
-	}
-	neverSeen := c.Deleted && !c.Existed
-	if neverSeen || (skipUnchanged && isUnchanged(c)) {
-		return
+		previous := e.Value.(change)
+		net := c
+		net.Old, net.Existed = previous.Old, previous.Existed
+		neverSeen := net.Deleted && !net.Existed
+		cancelsOut := neverSeen || (skipUnchanged && isUnchanged(net))
+		switch {
+		case !cancelsOut:
+			b.remove(e)
+			c = net
+		case b.undone < maxUndone:
+			b.undone++
+		default:
+			b.remove(e)
+			return
+		}
 	}
 	if !skipUnchanged {
 		c.Old = nil
@@ -51,6 +66,7 @@ func (b *backlog) pop() change {
 	c := b.remove(b.changes.Front())
 	if b.isEmpty() {
 		b.byKey = nil // a map does not shrink
+		b.undone = 0
 	}
 	return c
 }

@@ -26,10 +26,10 @@ func TestBacklogCoalesces(t *testing.T) {
 		want          []string
 	}{
 		"latest position":      {changes: []change{ch("a", "", "1"), ch("b", "", "1"), ch("a", "1", "2")}, want: []string{"b=1", "a=2"}},
-		"created and deleted":  {changes: []change{ch("a", "", "1"), ch("a", "1", "")}},
+		"created and deleted":  {changes: []change{ch("a", "", "1"), ch("a", "1", "")}, want: []string{"a=1", "a="}},
 		"deleted twice":        {changes: []change{ch("a", "1", ""), ch("a", "", "2"), ch("a", "2", "")}, want: []string{"a="}},
 		"restored":             {changes: []change{ch("a", "1", "2"), ch("a", "2", "1")}, want: []string{"a=1"}},
-		"restored and skipped": {changes: []change{ch("a", "1", "2"), ch("a", "2", "1")}, skipUnchanged: true},
+		"restored and skipped": {changes: []change{ch("a", "1", "2"), ch("a", "2", "1")}, skipUnchanged: true, want: []string{"a=2", "a=1"}},
 		"across the marker":    {changes: []change{ch("a", "", "1"), {StateEnd: true}, ch("a", "1", "2")}, want: []string{"a=1", "=", "a=2"}},
 	} {
 		var b backlog
@@ -44,6 +44,17 @@ func TestBacklogCoalesces(t *testing.T) {
 		if !slices.Equal(got, tt.want) || b.bytes != 0 {
 			t.Errorf("%s: got %q with %d bytes left, want %q and 0", name, got, b.bytes, tt.want)
 		}
+	}
+}
+
+func TestBacklogKeepsFewUndoneChanges(t *testing.T) {
+	var b backlog
+	for i := range 10 * maxUndone {
+		b.push(change{Key: fmt.Sprint(i), Value: []byte("v")}, false)
+		b.push(change{Key: fmt.Sprint(i), Existed: true, Deleted: true}, false)
+	}
+	if got := b.changes.Len(); got != 2*maxUndone {
+		t.Errorf("the backlog has %d changes, want %d", got, 2*maxUndone)
 	}
 }
 
