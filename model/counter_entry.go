@@ -16,7 +16,8 @@ type counterEntry struct {
 	only   *Update
 	value  int64
 	exists bool
-	buf    [23]byte
+	hasTTL bool // value may include an add with a TTL
+	buf    [22]byte
 }
 
 // newCounterEntry returns an empty counter with a copy of name.
@@ -36,14 +37,55 @@ type counterValue struct {
 	name   string
 	value  int64
 	exists bool
+	// expiring is a copy of the counter, if it has a TTL and this value is from the undo log. Each
+	// snapshot then computes the value for its own time.
+	expiring *counterEntry
 }
 
-// read returns the value of e, which may be nil.
+// at returns v without the adds that have expired at the given time.
+func (v counterValue) at(now clock.Timestamp) counterValue {
+	if v.expiring == nil {
+		return v
+	}
+	return v.expiring.readAt(now)
+}
+
+// read returns the current value of the named counter. The caller must hold the lock.
+func (m *Counter) read(name string) counterValue {
+	e := m.counters.Get(name)
+	if e == nil || !e.hasTTL {
+		return e.read()
+	}
+	return m.readAt(e, m.expiry.now())
+}
+
+// readAt is like e.readAt, but takes constant time unless an update is overdue.
+func (m *Counter) readAt(e *counterEntry, now clock.Timestamp) counterValue {
+	if !e.hasTTL || now == m.expiry.through {
+		return e.read()
+	}
+	return e.readAt(now)
+}
+
+// readAt returns the value of e without the adds that have expired at the given time.
+func (e *counterEntry) readAt(now clock.Timestamp) counterValue {
+	switch {
+	case e.state != nil:
+		c := *e.state
+		c.recount(now)
+		return counterValue{name: e.name, value: c.sum.clamp(), exists: c.exists()}
+	case e.only.Expired(now):
+		return counterValue{name: e.name}
+	}
+	return e.read()
+}
+
+// read returns the value of e, which may be nil. It includes overdue adds.
 func (e *counterEntry) read() counterValue {
 	if e == nil {
 		return counterValue{}
 	}
-	return counterValue{e.name, e.value, e.exists}
+	return counterValue{name: e.name, value: e.value, exists: e.exists}
 }
 
 // load returns the state of e, which may be nil. If e does not store its state, load builds it in
@@ -68,18 +110,50 @@ func (e *counterEntry) load(scratch *counterState) *counterState {
 	return c
 }
 
-// load returns the state of e, which may be nil. The result is valid until the next call, so the caller
-// needs exclusive access to m. After changing the state, call store.
-func (m *Counter) load(e *counterEntry) *counterState { return e.load(&m.scratch) }
+// loadCurrent returns the state of the named counter for a write to read, and the time through which
+// its adds have expired. The state is valid until the next load, so the caller needs exclusive access.
+func (m *Counter) loadCurrent(name string) (c counterState, now clock.Timestamp) {
+	c = *m.counters.Get(name).load(&m.scratch)
+	now = m.expiry.through
+	if c.hasTTL {
+		now = m.expiry.now()
+	}
+	if now != m.expiry.through {
+		c.recount(now)
+	}
+	return c, now
+}
+
+// loadToChange returns the state of e, which is valid until the next load. After changing it, call
+// store.
+func (m *Counter) loadToChange(e *counterEntry) *counterState {
+	if m.undo.isActive() {
+		m.undo.record(e.name, e.freeze())
+	}
+	return e.load(&m.scratch)
+}
+
+// freeze returns the value of e for the undo log.
+func (e *counterEntry) freeze() counterValue {
+	v := e.read()
+	if !e.hasTTL {
+		return v
+	}
+
+	v.expiring = new(*e)
+	if c := e.state; c != nil {
+		v.expiring.state = &counterState{
+			adds: slices.Clone(c.adds), resets: slices.Clone(c.resets), resetTotals: c.resetTotals,
+		}
+	}
+	return v
+}
 
 // store makes c the state of e, which is at pos in the index. It removes an empty counter.
 func (m *Counter) store(pos uint32, e *counterEntry, c *counterState) {
-	// Open snapshots need the old value, so record it before e changes.
-	if m.undo.isActive() {
-		m.undo.record(e.name, e.read())
-	}
 	e.value = c.sum.clamp()
 	e.exists = c.exists()
+	e.hasTTL = c.hasTTL && c.visibleAdds > 0
 	m.counters.SetHidden(pos, !e.exists)
 	e.state, e.only = nil, nil
 	switch {
@@ -103,10 +177,11 @@ func (m *Counter) store(pos uint32, e *counterEntry, c *counterState) {
 
 // newSnapshot returns a snapshot of the counters that exist. It is not open yet.
 func (m *Counter) newSnapshot() *snapshot[counterEntry, counterKey, counterValue] {
-	return &snapshot[counterEntry, counterKey, counterValue]{
-		host: m.host, index: &m.counters, undo: &m.undo,
-		stateOf: (*counterEntry).read,
-		keyOf:   func(c counterValue) string { return c.name },
-		exists:  func(c counterValue, _ clock.Timestamp) bool { return c.exists },
+	s := &snapshot[counterEntry, counterKey, counterValue]{
+		host: m.host, index: &m.counters, undo: &m.undo, expiry: &m.expiry,
+		keyOf:  func(c counterValue) string { return c.name },
+		exists: func(c counterValue, now clock.Timestamp) bool { return c.at(now).exists },
 	}
+	s.stateOf = func(e *counterEntry) counterValue { return m.readAt(e, s.expiredThrough) }
+	return s
 }

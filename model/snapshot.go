@@ -62,12 +62,12 @@ type snapshot[T any, K index.Keyer[T], S any] struct {
 	// exists reports whether a key with the given state belongs in the snapshot, given the time through
 	// which updates have expired. It is false for the zero S.
 	exists func(state S, expiredThrough clock.Timestamp) bool
-	expiry *clock.Timestamp // the model's current value of that time; nil if exists ignores it
+	expiry *expiry // the source of that time; nil if the model has no TTLs
 
 	first          *undoEntry[S]   // the first change since the snapshot was opened; nil if it is closed
 	size           int             // the length of the index at that time
 	shown          int             // the number of its items that were not hidden
-	expiredThrough clock.Timestamp // the value of *expiry at that time
+	expiredThrough clock.Timestamp // the result of expiry.now at that time
 }
 
 // open starts the snapshot at the current state, in constant time. The caller must hold the lock, at
@@ -87,7 +87,7 @@ func (s *snapshot[T, K, S]) open() {
 
 func (s *snapshot[T, K, S]) recordExpiry() {
 	if s.expiry != nil {
-		s.expiredThrough = *s.expiry
+		s.expiredThrough = s.expiry.now()
 	}
 }
 

@@ -39,6 +39,9 @@ func (HostDefaults) First() bool { return true }
 // Attached returns nil, so a model.Map assumes that it is part of another model.
 func (HostDefaults) Attached() Model { return nil }
 
+// DeferExpiry returns nil.
+func (HostDefaults) DeferExpiry() ExpiryClock { return nil }
+
 // Seed returns 0.
 func (HostDefaults) Seed() uint64 { return 0 }
 

@@ -65,9 +65,15 @@ func (st *State) IsOverdue(now time.Time, through clock.Timestamp) bool {
 // Expiry advances the hybrid clock. So an update stays expired if the wall clock steps back, and
 // later writes have later timestamps.
 func (st *State) ExpireDue(now time.Time, out *[]model.Change) {
-	at, ok := st.expiryTime(now)
-	if !ok {
-		return
+	if at, ok := st.expiryTime(now); ok {
+		st.ExpireThrough(at, out)
+	}
+}
+
+// ExpireThrough is like [State.ExpireDue], for a time that is known to have passed.
+func (st *State) ExpireThrough(at clock.Timestamp, out *[]model.Change) {
+	if st.expiry.split.at != 0 {
+		at = st.expiry.split.at
 	}
 	if st.expiry.split.unreported != nil {
 		*out = append(*out, st.expiry.split.unreported...)
