@@ -57,20 +57,21 @@ func (t Timestamp) String() string {
 // than every timestamp issued or observed before, even if the wall clock stops or steps back. The
 // zero value is ready to use.
 type HLC struct {
-	last Timestamp
+	// Latest is exported only so that encoders can save the clock. Use the methods instead.
+	Latest Timestamp `json:"Last,omitempty"`
 }
 
 // Next returns a new timestamp for an event at wall-clock time now. If more than 65,536 events
 // share a millisecond, the counter carries into the milliseconds. Order is preserved, and the clock
 // runs ahead of wall-clock time until the rate drops.
 func (c *HLC) Next(now time.Time) Timestamp {
-	c.last = max(c.last+1, TimestampOf(now))
-	return c.last
+	c.Latest = max(c.Latest+1, TimestampOf(now))
+	return c.Latest
 }
 
 // Observe ensures that all future timestamps are greater than t. The caller is responsible for
 // rejecting timestamps that are implausibly far in the future.
-func (c *HLC) Observe(t Timestamp) { c.last = max(c.last, t) }
+func (c *HLC) Observe(t Timestamp) { c.Latest = max(c.Latest, t) }
 
 // Last returns the largest timestamp issued or observed.
-func (c *HLC) Last() Timestamp { return c.last }
+func (c *HLC) Last() Timestamp { return c.Latest }

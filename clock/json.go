@@ -48,40 +48,29 @@ func (v *Vector) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// dotsJSON is an object rather than an array, because programs have stored lists in this form,
-// and an empty one as {}.
-type dotsJSON struct {
-	Dots []dotJSON `json:",omitempty"`
-}
-
 type dotJSON struct {
 	Replica string
 	Version Version
 }
 
-// MarshalJSON encodes d in the form {"Dots":[{"Replica":"a/1","Version":3}]}, or as {} if it is
-// empty. Replicas are written as in [Vector.MarshalJSON].
-func (d Dots) MarshalJSON() ([]byte, error) {
-	var saved dotsJSON
-	for _, dot := range d.All() {
-		saved.Dots = append(saved.Dots, dotJSON{formatReplica(dot.Replica), dot.Version})
+// MarshalJSON encodes the dots as an array. Replicas are written as in [Vector.MarshalJSON].
+func (d dotsRef) MarshalJSON() ([]byte, error) {
+	saved := []dotJSON{}
+	for _, dot := range (Dots{d}).All() {
+		saved = append(saved, dotJSON{formatReplica(dot.Replica), dot.Version})
 	}
 	return json.Marshal(saved)
 }
 
-// UnmarshalJSON replaces d with the list that [Dots.MarshalJSON] encoded. It does not affect copies
-// of d. If data is null or invalid, d is unchanged.
-func (d *Dots) UnmarshalJSON(data []byte) error {
-	var saved *dotsJSON
+// UnmarshalJSON replaces d with the list that MarshalJSON encoded. It does not affect copies of d.
+func (d *dotsRef) UnmarshalJSON(data []byte) error {
+	var saved []dotJSON
 	if err := json.Unmarshal(data, &saved); err != nil {
 		return fmt.Errorf("clock: invalid list of dots: %w", err)
 	}
-	if saved == nil {
-		return nil
-	}
 
-	dots := make([]Dot, len(saved.Dots))
-	for i, dot := range saved.Dots {
+	dots := make([]Dot, len(saved))
+	for i, dot := range saved {
 		r, err := parseReplica(dot.Replica)
 		if err != nil {
 			return err
@@ -89,26 +78,7 @@ func (d *Dots) UnmarshalJSON(data []byte) error {
 		dots[i] = Dot{r, dot.Version}
 	}
 
-	*d = NewDots(dots)
-	return nil
-}
-
-type hlcJSON struct {
-	Last Timestamp `json:",omitempty"`
-}
-
-// MarshalJSON encodes the clock's latest timestamp in the form {"Last":1}, or as {} if it has none.
-func (c HLC) MarshalJSON() ([]byte, error) { return json.Marshal(hlcJSON{c.last}) }
-
-// UnmarshalJSON restores the timestamp that [HLC.MarshalJSON] encoded. If data has no timestamp or
-// is invalid, c is unchanged.
-func (c *HLC) UnmarshalJSON(data []byte) error {
-	saved := hlcJSON{c.last}
-	if err := json.Unmarshal(data, &saved); err != nil {
-		return fmt.Errorf("clock: invalid HLC: %w", err)
-	}
-
-	c.last = saved.Last
+	*d = NewDots(dots).List
 	return nil
 }
 

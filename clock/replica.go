@@ -58,6 +58,14 @@ func (d Dot) String() string {
 
 // Dots is an immutable list of dots. The zero value is an empty list and is the size of a pointer.
 type Dots struct {
+	// List is exported only so that encoding/json can save the dots, in the form
+	// {"Dots":[{"Replica":"a/1","Version":3}]}. Use the methods instead.
+	List dotsRef `json:"Dots,omitzero"`
+}
+
+// dotsRef has the JSON methods of Dots. On Dots itself, they would hide the other fields of a
+// struct that embeds it.
+type dotsRef struct {
 	list *dotList // may be nil if empty
 }
 
@@ -73,7 +81,7 @@ func NewDots(dots []Dot) Dots {
 	if len(dots) == 0 {
 		return Dots{}
 	}
-	return Dots{list: &dotList{dots: dots}}
+	return Dots{dotsRef{&dotList{dots: dots}}}
 }
 
 // Len returns the number of dots.
@@ -81,8 +89,8 @@ func (d Dots) Len() int { return len(d.All()) }
 
 // All returns the dots, or nil if there are none. The caller must not modify the slice.
 func (d Dots) All() []Dot {
-	if d.list == nil {
+	if d.List.list == nil {
 		return nil
 	}
-	return d.list.dots
+	return d.List.list.dots
 }

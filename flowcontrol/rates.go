@@ -1,10 +1,5 @@
 package flowcontrol
 
-import (
-	"encoding/json"
-	"math"
-)
-
 // MaxRate is the highest supported rate, in updates per second. Higher rates, including infinity,
 // are treated as MaxRate so that all arithmetic stays finite.
 const MaxRate = 1e12
@@ -49,35 +44,4 @@ func clamp(rate float64) float64 {
 		return 0
 	}
 	return min(rate, MaxRate)
-}
-
-// MarshalJSON encodes the rates as an object keyed by field name. An infinite or NaN rate is
-// encoded as null, because JSON cannot represent it.
-func (r Rates) MarshalJSON() ([]byte, error) {
-	finite := func(f float64) *float64 {
-		if math.IsInf(f, 0) || math.IsNaN(f) {
-			return nil
-		}
-		return &f
-	}
-	return json.Marshal(struct{ Desired, Maximum, Capacity *float64 }{finite(r.Desired), finite(r.Maximum), finite(r.Capacity)})
-}
-
-// UnmarshalJSON decodes the result of [Rates.MarshalJSON]. A null rate becomes positive infinity,
-// which means unlimited. A rate that data omits is unchanged.
-func (r *Rates) UnmarshalJSON(data []byte) error {
-	loaded := *r
-	fields := struct{ Desired, Maximum, Capacity *float64 }{&loaded.Desired, &loaded.Maximum, &loaded.Capacity}
-	if err := json.Unmarshal(data, &fields); err != nil {
-		return err
-	}
-
-	orInfinity := func(f *float64) float64 {
-		if f == nil {
-			return math.Inf(1)
-		}
-		return *f
-	}
-	*r = Rates{orInfinity(fields.Desired), orInfinity(fields.Maximum), orInfinity(fields.Capacity)}
-	return nil
 }
