@@ -25,6 +25,15 @@ func hide(cause error) error {
 	return &codecError{fmt.Sprintf("the codec returned a %T, whose text is withheld", cause), func() error { return cause }}
 }
 
+// hideDefault is like hide for an error of the default codec, which may have a form without data.
+func hideDefault(cause error) error {
+	safe, ok := cause.(interface{ Redacted() string }) //nolint:errorlint // a wrapped one is a user's
+	if !ok {
+		return hide(cause)
+	}
+	return &codecError{safe.Redacted(), func() error { return cause }}
+}
+
 func (e *codecError) Error() string { return e.message }
 
 // Is and As let a caller test for the cause. There is no Unwrap, because some loggers print every

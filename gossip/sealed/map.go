@@ -23,6 +23,7 @@ import (
 //   - Rotate the encryption key: [Map.Stale], [Map.Reseal]
 //
 // Errors never quote a value. They omit the text of a codec's error, which [errors.As] still finds.
+// If the default codec rejects a value, the error names only the type and the field.
 //
 // Create a Map with [Attach]. It is safe for concurrent use.
 type Map[V any] struct {
@@ -186,8 +187,13 @@ func (m *Map[V]) read(keys *keySet, key string, box []byte) (V, error) {
 
 func (m *Map[V]) encode(key string, value V) (plaintext, error) {
 	data, err := m.codec.Append(nil, value)
-	if err != nil {
-		return plaintext{}, fmt.Errorf("sealed: encode the value of %q in space %q: %w", key, m.space, hide(err))
+	if err == nil {
+		return plaintext{m.encoding, data}, nil
 	}
-	return plaintext{m.encoding, data}, nil
+
+	hidden := hide(err)
+	if m.encoding == encodingMsgpack {
+		hidden = hideDefault(err)
+	}
+	return plaintext{}, fmt.Errorf("sealed: encode the value of %q in space %q: %w", key, m.space, hidden)
 }

@@ -257,6 +257,20 @@ func TestCodecErrorsAreWithheld(t *testing.T) {
 	})
 }
 
+func TestUnstorableValueNamesOnlyTypeAndField(t *testing.T) {
+	type login struct{ password string }
+	type account struct{ Logins map[string]login }
+	onOneNode(t, func(t *testing.T, h holder) {
+		m, err := sealed.Attach[account](h.node, "accounts", h.keys, nil)
+		check(t, err)
+		err = m.Set(t.Context(), "k", account{map[string]login{"hunter2": {"hunter2"}}})
+		text := fmt.Sprintf("%v %+[1]v %#[1]v", err)
+		if strings.Contains(text, "hunter2") || !strings.Contains(text, "account: field Logins would not read back as written; set a Codec") {
+			t.Errorf("got %s, want the type, the field, and the remedy, but no data", text)
+		}
+	})
+}
+
 func TestAttach(t *testing.T) {
 	onOneNode(t, func(t *testing.T, h holder) {
 		wantErr(t, "Relay", sealed.Relay(h.node, "secrets"), gossip.ErrAttached)

@@ -14,13 +14,13 @@ import (
 )
 
 var (
-	errDiffers = errors.New("the value would read back differently")
-	errKeys    = errors.New("the keys of the map would not read back as distinct keys")
+	errDiffers = errors.New("the value would read back differently; set a Codec")
+	errKeys    = errors.New("the keys of the map would not read back as distinct keys; set a Codec")
 )
 
 func errHidden(t reflect.Type) error {
-	return fmt.Errorf(`%v has no exported fields, so none of its data would be stored; export the fields, `+
-		`add marshal methods, tag it msgpack:"-", or set a Codec`, t)
+	return fmt.Errorf(`%v has no exported fields to store, so its data would be lost; `+
+		`export the fields, add marshal methods, tag it msgpack:"-", or set a Codec`, t)
 }
 
 func errOpaque(t reflect.Type) error {
@@ -139,8 +139,8 @@ func (c *comparer) sameInterface(v, back reflect.Value) error {
 	}
 	in := v.Elem()
 	s := c.shapeOf(in)
-	if !s.has.irregular {
-		return nil
+	if err := checkPrivate(in, s); err != nil || !s.has.irregular {
+		return err
 	}
 	b, err := encode(nil, in.Interface())
 	if err != nil {
@@ -286,6 +286,11 @@ func (c *comparer) sameByMethods(v, back reflect.Value, s *shape) error {
 		return differsUnless(sameValue && (fitsText(f) || sameRounding))
 	case trustURL:
 		return c.sameURL(v, back, m.bare)
+	case trustRegexp:
+		const mode = "longest" // no method reveals it
+		if f := v.FieldByName(mode); f.IsValid() && f.Bool() != back.FieldByName(mode).Bool() {
+			return errDiffers
+		}
 	case trustEmbedding:
 		if carrier, ok := promotingField(back); ok {
 			// The struct may declare methods that round an embedded time, as a date type does.

@@ -77,7 +77,7 @@ func (e *exactEncoder) value(v reflect.Value, s *shape) error {
 			return e.pointee(v.Elem(), s)
 		}
 	case s.isUnsupported():
-		return fmt.Errorf("values of type %v cannot be stored as msgpack", s.typ)
+		return fmt.Errorf(`values of type %v cannot be stored as msgpack; tag the field msgpack:"-", or set a Codec`, s.typ)
 	}
 	switch {
 	case s.layout.opaque && e.generic && hasOpaqueData(v): // elsewhere, the comparer finds the loss
@@ -133,7 +133,7 @@ func (e *exactEncoder) withMethods(v reflect.Value, s *shape) error {
 func (e *exactEncoder) usesMethods(v reflect.Value, s *shape) bool {
 	m := &s.methods
 	switch {
-	case m.trust == trustAlways:
+	case m.trust == trustAlways, m.trust == trustRegexp:
 		return true
 	case e.generic && m.encodes && !losesFields(v, s): // no decode method will be called
 		return true
@@ -172,7 +172,11 @@ func (e *exactEncoder) dynamic(v reflect.Value, s *shape) error {
 	defer func(generic bool) { e.generic = generic }(e.generic)
 	e.generic = true
 	begin, in := len(e.w.b), v.Elem()
-	if err := e.value(in, e.compare.shapeOf(in)); err != nil {
+	inShape := e.compare.shapeOf(in)
+	if err := e.value(in, inShape); err != nil {
+		return err
+	}
+	if err := checkPrivate(in, inShape); err != nil {
 		return err
 	}
 	if err := decodeValue(e.w.b[begin:], reflect.New(s.typ).Interface(), s); err != nil {

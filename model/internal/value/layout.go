@@ -12,6 +12,7 @@ import (
 type layout struct {
 	members []member
 	hidden  bool // all fields are unexported
+	hollow  bool // not hidden, but only unexported fields can hold data
 	opaque  bool // a protobuf message in the opaque style, which exports only bookkeeping
 	clashes bool // two fields have the same name, counting those of embedded structs
 }
@@ -142,6 +143,7 @@ func (s *shape) addLayout(all shapeCache) {
 	names := make(map[string]bool)
 	l.clashes = s.addNames(names, []reflect.Type{s.typ})
 	s.has.entangled = l.hidden || l.opaque || l.clashes
+	s.addPrivateTraits()
 	omitAll := false
 	for f := range s.typ.Fields() {
 		tag := tagOf(f)

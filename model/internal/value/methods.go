@@ -42,7 +42,7 @@ type methods struct {
 	encodes bool   // there is a method that encodes
 	decodes bool   // there is a method that decodes
 	binary  bool   // it is decoded by UnmarshalBinary, which would misread text
-	bare    *shape // the type without its methods; nil for trustAlways and trustFloat
+	bare    *shape // the type without its methods; nil for trustAlways, trustFloat, and trustRegexp
 }
 
 // trust says when a type's marshal methods can be relied on to store a value.
@@ -54,6 +54,7 @@ const (
 	trustEmbedding              // a struct whose methods may be promoted from an embedded field
 	trustURL                    // url.URL, whose text form cannot represent all field values
 	trustFloat                  // big.Float, whose text form is read with a 64-bit mantissa
+	trustRegexp                 // regexp.Regexp, whose text form lacks the leftmost-longest mode
 )
 
 func methodsOf(t reflect.Type, all shapeCache) methods {
@@ -62,6 +63,9 @@ func methodsOf(t reflect.Type, all shapeCache) methods {
 	switch {
 	case t == reflect.TypeFor[big.Float]():
 		m.trust = trustFloat
+		return m
+	case t.PkgPath() == "regexp" && t.Name() == "Regexp":
+		m.trust = trustRegexp
 		return m
 	case t.PkgPath() == "net/url" && t.Name() == "URL": // this package does not import net
 		m.trust = trustURL

@@ -25,6 +25,7 @@ type shape struct {
 
 	layout  layout  // set for a struct
 	methods methods // set for a type that has marshal methods
+	format  *format // set for a type that has JSON or gob methods
 
 	has traits
 }
@@ -40,6 +41,8 @@ type traits struct {
 	recursive  bool // structs that embed themselves, on which the msgpack package overflows the stack
 	walked     bool // types that decoder must walk, whatever the stored value is
 	entangled  bool // structs that may not read back although each stored field does
+	private    bool // structs that are stored without some unexported fields, other than locks
+	suspect    bool // types whose unexported fields may hold data; see checkPrivate
 }
 
 var timeType = reflect.TypeFor[time.Time]()
@@ -87,7 +90,7 @@ func newShape(t reflect.Type, all shapeCache) *shape {
 	if s, ok := all[key]; ok {
 		return s
 	}
-	s := &shape{typ: t, kind: t.Kind(), rejectsNil: key == timeType}
+	s := &shape{typ: t, kind: t.Kind(), rejectsNil: key == timeType, format: formatOf(t)}
 	all[key] = s
 	if encodesItself(t) {
 		s.kind, s.has.times = reflect.Invalid, t == timeType
@@ -175,6 +178,7 @@ func (s *shape) propagateTraits() bool {
 			s.has.irregular = s.has.irregular || in.has.irregular
 			s.has.recursive = s.has.recursive || in.has.recursive
 			s.has.entangled = s.has.entangled || in.has.entangled
+			s.addPrivateTraitsOf(in)
 		}
 	}
 	add(s.key)
@@ -182,7 +186,22 @@ func (s *shape) propagateTraits() bool {
 	for _, m := range s.layout.members {
 		add(m.shape)
 	}
+
+	if bare := s.methods.bare; bare != nil {
+		if bare.kind == reflect.Struct { // it is not in the cache
+			for _, m := range bare.layout.members {
+				bare.addPrivateTraitsOf(m.shape)
+			}
+		}
+		s.addPrivateTraitsOf(bare)
+	}
+	s.has.suspect = s.has.suspect || (s.format != nil && s.has.private)
 	return s.has != was
+}
+
+func (s *shape) addPrivateTraitsOf(in *shape) {
+	s.has.private = s.has.private || in.has.private
+	s.has.suspect = s.has.suspect || in.has.suspect
 }
 
 // check returns an error if no value with this shape can be stored.

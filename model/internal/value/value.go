@@ -38,6 +38,9 @@
 // their encoded bytes. It decodes the whole value if the type contains msgpack methods, embedded
 // pointers, repeated field names, or a struct with only unexported fields.
 //
+// A type with JSON or gob methods is also slower to write if it contains unexported fields other
+// than locks, because each write calls those methods to find out whether the fields hold data.
+//
 // # Cost of reads
 //
 // Reads are fastest for simple types, which have a direct plan. These consist of structs, pointers,
@@ -61,6 +64,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/vmihailenco/msgpack/v5"
 )
@@ -125,8 +129,8 @@ func (c *Type) IsRegular() bool { return !c.shape.has.irregular }
 // Append appends the encoding of v to b. It returns an error if v would not read back correctly.
 // Equal values have equal encodings, unless their type has both interfaces and msgpack methods.
 func (c *Codec[V]) Append(b []byte, v V) ([]byte, error) {
-	// Without a direct plan, a method of the value may run, and keep its receiver.
-	if c.Spare == nil || c.Type.direct() == nil {
+	// In these cases, a method of the value may run, and keep its receiver.
+	if c.Spare == nil || c.Type.direct() == nil || c.Type.shape.has.suspect {
 		return c.Type.append(b, new(v))
 	}
 
@@ -145,6 +149,17 @@ func (c *Codec[V]) Append(b []byte, v V) ([]byte, error) {
 
 func (c *Type) append(b []byte, pointer any) ([]byte, error) {
 	v := reflect.ValueOf(pointer).Elem()
+	all, err := c.appendStoredParts(b, v)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkPrivate(v, c.shape); err != nil {
+		return nil, &storeError{c.typ, err}
+	}
+	return all, nil
+}
+
+func (c *Type) appendStoredParts(b []byte, v reflect.Value) ([]byte, error) {
 	if p := c.direct(); p != nil {
 		if cap(b)-len(b) < p.zeroSize {
 			b = slices.Grow(b, 2*p.zeroSize) // enough for most values
@@ -244,7 +259,7 @@ func appendVerified(b []byte, v reflect.Value, s *shape, verify func([]byte, ref
 	}
 	exact, err := exactForm(v, s)
 	if err != nil {
-		return nil, fmt.Errorf("cannot store %v: %w", v.Type(), err)
+		return nil, &storeError{v.Type(), err}
 	}
 	return append(b, exact...), nil
 }
@@ -321,6 +336,27 @@ func recoverAsError(err *error) {
 	if p := recover(); p != nil {
 		*err = panicError{p}
 	}
+}
+
+// storeError explains why a value would not read back.
+type storeError struct {
+	typ reflect.Type
+	err error
+}
+
+func (e *storeError) Error() string { return fmt.Sprintf("cannot store %v: %v", e.typ, e.err) }
+
+func (e *storeError) Unwrap() error { return e.err }
+
+// Redacted is like Error, but quotes no part of the value, such as a map key or the error of a
+// marshal method. Package sealed calls it.
+func (e *storeError) Redacted() string {
+	part := "the value"
+	if in, ok := e.err.(*pathError); ok && in.path[0] == '.' { //nolint:errorlint // as in withPath
+		fields, _, _ := strings.Cut(in.path[1:], "[")
+		part = "field " + fields
+	}
+	return fmt.Sprintf("cannot store %v: %s would not read back as written; set a Codec", e.typ, part)
 }
 
 // pathError is an error in a part of a value.

@@ -1,0 +1,169 @@
+package value
+
+import (
+	"fmt"
+	"reflect"
+)
+
+// Unexported fields are not stored, and usually hold only caches and locks. This file finds the
+// values that keep data there, by two signs:
+//
+//   - A struct has nothing else to store, apart from locks.
+//   - The JSON or gob methods of a type restore a different value if those fields are cleared.
+//
+// Only the types that can show one of these signs are examined.
+
+func errPrivate(t reflect.Type, f *format) error {
+	return fmt.Errorf(`%v keeps data in unexported fields, which would not be stored; `+
+		`set a Codec that calls encoding/%s, or tag those fields msgpack:"-" if they are caches`, t, f.name)
+}
+
+// isPrivateData reports whether f is an unexported field that may hold data.
+func isPrivateData(f reflect.StructField) bool {
+	return isPrivate(f) && canHoldData(f)
+}
+
+func canHoldData(f reflect.StructField) bool {
+	return f.Type.Size() > 0 && tagOf(f).name != "-" && !isLock(pointee(f.Type))
+}
+
+// addPrivateTraits sets the traits of a struct that follow from its unexported fields. The comparer
+// checks hidden and opaque structs.
+func (s *shape) addPrivateTraits() {
+	if s.layout.hidden || s.layout.opaque || isLock(s.typ) {
+		return
+	}
+
+	storesData := false
+	for f := range s.typ.Fields() {
+		s.has.private = s.has.private || isPrivateData(f)
+		storesData = storesData || (!isPrivate(f) && canHoldData(f))
+	}
+	s.layout.hollow = s.has.private && !storesData
+	s.has.suspect = s.layout.hollow
+}
+
+// checkPrivate returns an error if v, whose shape is s, would lose data in unexported fields. It
+// does not look into interfaces, which the comparer and the exactEncoder pass to it.
+func checkPrivate(v reflect.Value, s *shape) error {
+	if !s.has.suspect {
+		return nil
+	}
+	found := findPrivateData(v, s)
+	if len(found) == 0 {
+		return nil
+	}
+
+	// A registered codec, or the methods of an enclosing struct, may store the data after all.
+	back := reflect.New(v.Type())
+	b, err := appendValue(nil, v, s)
+	if err == nil {
+		err = decodeValue(b, back.Interface(), s)
+	}
+	if err == nil && len(findPrivateData(back.Elem(), s)) >= len(found) {
+		return nil
+	}
+	return found[0]
+}
+
+// findPrivateData returns an error for each part of v that keeps data in unexported fields.
+func findPrivateData(v reflect.Value, s *shape) []error {
+	var search privateSearch
+	return search.find(v, s, false)
+}
+
+// A privateSearch walks the stored parts of one value.
+type privateSearch struct {
+	depth   int
+	isCycle bool // the value is so deep that only a codec of its own can have stored it
+}
+
+// descend enters a part of the value, and reports whether to examine it. The caller must ascend.
+func (p *privateSearch) descend() bool {
+	p.depth++
+	p.isCycle = p.isCycle || p.depth > maxSteps
+	return !p.isCycle
+}
+
+func (p *privateSearch) ascend() { p.depth-- }
+
+// find is like findPrivateData. If isUnexported is set, v is an embedded field of an unexported
+// type, which may hold nothing but a cache and its lock.
+func (p *privateSearch) find(v reflect.Value, s *shape, isUnexported bool) (found []error) {
+	defer p.ascend()
+	if !p.descend() || !s.has.suspect {
+		return nil
+	}
+	if v.Kind() == reflect.Pointer {
+		if v.IsNil() {
+			return nil
+		}
+		return p.find(v.Elem(), s, isUnexported)
+	}
+
+	v = addressable(v)
+	whole := s
+	v, s = s.withoutMethods(v)
+	add := func(part reflect.Value, in *shape, isUnexported bool, format string, step any) {
+		for _, err := range p.find(part, in, isUnexported) {
+			found = append(found, withPath(err, format, step))
+		}
+	}
+	switch s.kind {
+	case reflect.Struct:
+		for _, m := range s.layout.members {
+			add(m.of(v), m.shape, !s.typ.Field(m.index).IsExported(), ".%s", m.name)
+		}
+	case reflect.Slice, reflect.Array:
+		for i := range v.Len() {
+			add(v.Index(i), s.elem, false, "[%d]", i)
+		}
+	case reflect.Map:
+		for key, elem := range v.Seq2() { // order: it affects only which error is reported
+			add(key, s.key, false, "%s", "[key]")
+			add(elem, s.elem, false, "[%v]", key)
+		}
+	}
+
+	switch {
+	case len(found) > 0:
+		return found
+	case s.layout.hollow && !isUnexported && hasPrivateData(v):
+		return []error{errHidden(whole.typ)}
+	case whole.format != nil && whole.has.private && p.formatNeedsPrivateData(v, whole):
+		return []error{errPrivate(whole.typ, whole.format)}
+	}
+	return nil
+}
+
+// withoutMethods returns the addressable v and its shape as they are stored if the marshal methods
+// are not used.
+func (s *shape) withoutMethods(v reflect.Value) (reflect.Value, *shape) {
+	if s.methods.bare == nil {
+		return v, s
+	}
+	return s.methods.bareOf(v), s.methods.bare
+}
+
+// hasPrivateData reports whether the struct v has an unexported field that holds data.
+func hasPrivateData(v reflect.Value) bool {
+	for f, field := range v.Fields() {
+		if isPrivateData(f) && !field.IsZero() {
+			return true
+		}
+	}
+	return false
+}
+
+// formatNeedsPrivateData reports whether the methods of s.format restore something from the
+// unexported fields in v.
+func (p *privateSearch) formatNeedsPrivateData(v reflect.Value, s *shape) bool {
+	v = v.Addr().Convert(reflect.PointerTo(s.typ)).Elem()
+	c := copier{search: p, clearsPrivate: true}
+	cleared := c.copyOf(v, s)
+	if c.foundLocked { // the methods may take a lock that the writer holds
+		c.clearsPrivate = false
+		v = c.copyOf(v, s)
+	}
+	return !p.isCycle && s.format.distinguishes(v, cleared)
+}
