@@ -31,6 +31,7 @@ var ways = []way{
 	{name: "Close", run: func(t *trial) { t.stopped((*node).stopWithClose) }, isShared: true},
 	{name: "Leave", run: func(t *trial) { t.stopped((*node).stopWithLeave) }, isShared: true},
 	{name: "own stop", run: func(t *trial) { t.stopped((*node).stopByItself) }, isShared: true},
+	{name: "behind another commit", run: (*trial).behindAnotherCommit, only: row.isLocalWrite, isShared: true},
 }
 
 // TestCalls runs each row in the ways that apply to it. The local writes share most of their code,
@@ -216,6 +217,22 @@ func (t *trial) aloneAfterTimeout() {
 	time.Sleep(5 * time.Second)
 	t.before = t.state(t.a)
 	t.afterTimeout()
+}
+
+// behindAnotherCommit makes a call while the disk hangs in an earlier commit, and repeats it once
+// the disk has finished only that one.
+func (t *trial) behindAnotherCommit() {
+	t.a.disk.Hang()
+	commits := t.a.Status().Store.Commits
+	writeUnstored(t.a)
+	synctest.Wait()
+	t.want("first", t.end("first", t.begin(t.a), t.row.lateIfHung), t.row.hung)
+
+	for t.a.Status().Store.Commits == commits {
+		t.a.disk.Step()
+		synctest.Wait()
+	}
+	t.want("repeated", t.end("repeated", t.begin(t.a), t.row.lateIfHung), t.row.hung, t.row.again)
 }
 
 // afterAnotherNode makes a change that the node has already received, but not stored.
