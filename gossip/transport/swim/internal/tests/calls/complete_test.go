@@ -22,6 +22,7 @@ var withoutRow = []string{
 	"Validate", "Unwrap", "MarshalText", "UnmarshalText", "Lookup", "Err", "sealed.Keyring",
 	"sealed.Map.Get", "sealed.Map.GetAll", "sealed.Map.GetWithExpiry", "gossip.TLSFiles.Config",
 	"gossip.Node.Listen", "gossip.Node.SetKeys", "blob.Reader.Seek", "blob.Reader.Close",
+	"gossip.RateStatus",
 
 	// The parts of an edit, and the methods that only the node calls.
 	"model.MapEdit", "sealed.Edit", "Bind", "Tend", "model.SealedCodec",
