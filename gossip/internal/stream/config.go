@@ -127,8 +127,8 @@ type Config struct {
 	// idle for twice as long is probed. The default is 10 seconds.
 	Timeout time.Duration
 
-	// RetryMin is the backoff after the first failed dial. It doubles with each failure. The
-	// default is 50 milliseconds.
+	// RetryMin is the backoff after the first failed dial. It doubles with each failure. It also
+	// limits how long a dial waits for incoming handshakes. The default is 50 milliseconds.
 	RetryMin time.Duration
 
 	// RetryMax is the maximum backoff between dials, before jitter. The default is 2 seconds.

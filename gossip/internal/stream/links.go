@@ -25,6 +25,7 @@ type Links struct {
 	logs       *logqueue.Queue
 	rekeyAfter uint64       // bytes written before a connection is replaced; tests lower it
 	ticker     *time.Ticker // see tick
+	started    time.Time    // see guard
 
 	ctx    context.Context // canceled when Close begins
 	cancel context.CancelFunc
@@ -44,7 +45,9 @@ type Links struct {
 	conns        map[net.Conn]uint64 // all open connections; the value is the arrival order during an incoming handshake, and 0 otherwise
 	pending      int                 // number of nonzero values in conns
 	arrived      uint64
-	lastConnID   uint64 // the latest link.connID
+	accepting    int           // incoming links that are neither attached nor rejected yet
+	accepted     chan struct{} // closed when accepting falls to 0; nil while it is 0
+	lastConnID   uint64        // the latest link.connID
 	closed       bool
 
 	changed chan struct{} // capacity 1; see Changed
@@ -67,6 +70,7 @@ func New(cfg Config) (*Links, error) {
 		_, _ = rand.Read(l.instance[:]) // never fails
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
+	l.started = time.Now()
 	l.ticker = time.NewTicker(l.cfg.tick())
 	l.wg.Go(l.runTicker)
 	return l, nil
@@ -160,7 +164,12 @@ func (l *Links) Serve(raw net.Conn) {
 	l.arrived++
 	l.conns[raw] = l.arrived
 	l.pending++
+	if l.accepting == 0 {
+		l.accepted = make(chan struct{})
+	}
+	l.accepting++
 	l.wg.Go(func() {
+		defer l.endAccepting()
 		c, err := l.newHandshake(raw, false).accept()
 		l.endPending(raw)
 		if err != nil {

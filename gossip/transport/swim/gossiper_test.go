@@ -1,13 +1,17 @@
 package swim_test
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
 )
 
 // Without probes and member lists, gossip alone carries a change at once, and stops afterward.
@@ -62,4 +66,38 @@ func TestGossipSpreadsNews(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A node that joins a settled cluster gossips only about itself, and soon stops exchanging lists.
+func TestNewcomerSendsLittle(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		var seeds []string
+		config := func(name string) swim.Config {
+			cfg := swim.Config{Name: name, Bind: "127.0.0.1:0", Join: seeds, PushPullInterval: 1000 * time.Hour}
+			setProbeInterval(&cfg, 1000*time.Hour)
+			return nw.attach(cfg)
+		}
+		seeds = []string{start(t, config("seed")).Addr()}
+		for i := range 6 {
+			start(t, config(fmt.Sprint("n", i)))
+		}
+		time.Sleep(10 * time.Second)
+
+		var lists atomic.Int64 // without probes and links, each dial is an exchange of lists
+		cfg := config("newcomer")
+		testhook.HooksOf(&cfg).Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+			lists.Add(1)
+			return nw.Dial(ctx, addr)
+		}
+		newcomer := start(t, cfg)
+		time.Sleep(time.Minute)
+		// It sends its announcement about 15 times. The other seven would add 56 copies.
+		if got, limit := newcomer.Counters()["udp_bytes_out"], uint64(4000); got > limit {
+			t.Errorf("the newcomer gossiped %d bytes, want at most %d", got, limit)
+		}
+		if got, limit := lists.Load(), int64(3); got > limit {
+			t.Errorf("the newcomer exchanged lists %d times, want at most %d", got, limit)
+		}
+	})
 }
