@@ -319,6 +319,30 @@ func runRereads(s rereadSubject, keys int, rng *rand.Rand) (err error) {
 	return err
 }
 
+// If a node fails and returns, only the entries that it had then were missing in between.
+func TestPresenceMapWatchSparesLaterEntries(t *testing.T) {
+	t.Parallel()
+	var m, other model.PresenceMap[string]
+	h, o := attachMember(&m), &memberHost{Host: testhost.New(&other)}
+	o.Replica.Node = "b"
+	must(t, other.Bind(o))
+	must(t, other.Set(t.Context(), "early", "v"), other.Set(t.Context(), "late", "v"))
+	h.Receive(o.Log[0])
+
+	var got []string
+	for c := range m.Watch(t.Context(), withState) {
+		got = append(got, c.Key+choose(c.Gone, " is gone"))
+		if len(got) == 1 {
+			h.setStanding("b", driver.Absent)
+			h.setStanding("b", driver.Present)
+			h.Receive(o.Log[1])
+		}
+	}
+	if want := []string{"early", "late", "early is gone", "early"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 // A value that is renewed too late was missing in between, even if the host has not expired it.
 func TestWatchReportsLateRenewal(t *testing.T) {
 	t.Parallel()
