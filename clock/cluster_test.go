@@ -142,7 +142,47 @@ func TestTwoClocks(t *testing.T) {
 			c.Begin()
 		}
 		w.round()
-		w.checkOffset(t, "both had written before they met", max(skew, 0))
+		for i, c := range w.members {
+			other := w.members[1-i].skew - c.skew
+			before, after := c.Split()
+			if w.off(c) != c.skew || before != max(-other, 0) || after != max(other, 0) {
+				t.Errorf("both had written before they met: %s has an offset of %v, and Split = %v, %v; want %v, and the other time at %v",
+					c.name, w.off(c), before, after, c.skew, other)
+			}
+		}
+	}
+}
+
+// One machine under several names cannot take a node with data away from its own time.
+func TestFalseMajority(t *testing.T) {
+	type reading struct {
+		name   string
+		source clock.Source
+	}
+	guests := []reading{{"a", clock.Guest}, {"b", clock.Guest}, {"a", clock.Guest}}
+	for name, tc := range map[string]struct {
+		readings    []reading
+		ahead, want time.Duration
+	}{
+		"fast guests":        {guests, time.Hour, 0},
+		"slow guests":        {guests, -time.Hour, 0},
+		"renamed member":     {[]reading{{name: "a"}, {name: "b"}, {name: "b"}, {name: "c"}}, time.Hour, 0},
+		"concurrent members": {[]reading{{name: "a"}, {name: "b"}, {name: "a"}}, time.Hour, time.Hour},
+		"server":             {[]reading{{"a", clock.Server}}, time.Hour, time.Hour},
+	} {
+		var c clock.Cluster
+		c.Begin()
+		for i, r := range tc.readings {
+			c.Hear(r.name, clock.Reading{Ahead: tc.ahead, Time: tc.ahead, Told: true, Source: r.source}, min(i+1, 2))
+		}
+
+		now := time.UnixMilli(1_700_000_000_000)
+		if got := c.Time(now).Sub(now); got != tc.want {
+			t.Errorf("%s: offset = %v, want %v", name, got, tc.want)
+		}
+		if before, after := c.Split(); after-before != tc.ahead-tc.want {
+			t.Errorf("%s: Split = %v, %v; want the other time at %v", name, before, after, tc.ahead-tc.want)
+		}
 	}
 }
 

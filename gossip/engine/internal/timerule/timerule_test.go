@@ -63,6 +63,16 @@ var situations = []struct {
 		want:   all(late),
 	},
 	{
+		name:   "two nodes, the earlier side of a split",
+		clocks: Clocks{Own: early, Cluster: early, Tie: -gap, After: gap, Peers: Peers{Reported: atLate}},
+		want:   answers{late, early, early, early, early},
+	},
+	{
+		name:   "two nodes, the later side of a split, after a message from a client",
+		clocks: Clocks{Own: late, Cluster: late, Tie: gap, Before: gap},
+		want:   answers{late, late, early, late, late},
+	},
+	{
 		name:   "two nodes, after a message from a client",
 		clocks: Clocks{Own: late, Cluster: late, Tie: gap},
 		want:   all(late),
