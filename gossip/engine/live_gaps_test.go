@@ -116,3 +116,69 @@ func TestFirstWriteOfDeviceReachesMesh(t *testing.T) {
 		}
 	}
 }
+
+// newZonePair returns a writer, and its linked peer in another zone.
+func newZonePair(t *testing.T, cfg engine.Config) (w *zonedWorld, writer, peer *node) {
+	w = newZonedWorld(t, 1, cfg)
+	writer = w.addZone("a", 1)[0]
+	peer = w.addZone("b", 1)[0]
+	w.openLinks()
+	w.run(10 * time.Second)
+	w.insert(writer, 1, 1)
+	w.run(time.Second)
+	return w, writer, peer
+}
+
+// breakLink makes the link lose a write, and cuts off all messages but those that Feed returns.
+func (w *zonedWorld) breakLink(writer, peer *node) {
+	w.insert(writer, 1, 1)
+	w.cutRoutes(func(route) bool { return true })
+	w.replaceLink(writer, peer)
+}
+
+// A link between zones breaks, and the first repair is lost too. The link skips the next write, but
+// the peer must not have to wait for a round.
+func TestSkippedWriteRevealsGap(t *testing.T) {
+	t.Parallel()
+	w, writer, peer := newZonePair(t, engine.Config{Interval: time.Hour, MinInterval: time.Hour})
+	w.breakLink(writer, peer)
+	w.run(time.Second)
+	gaps := peer.e.Stats().LiveGaps
+
+	w.insert(writer, 1, 1)
+	w.run(2 * remoteDelay)
+	if got := peer.e.Stats().LiveGaps - gaps; got != 1 {
+		t.Errorf("the peer noticed %d gaps, want 1", got)
+	}
+}
+
+// The peer never closes its gap, and never reports its version, so the link never counts as slow.
+func TestGapAnnouncementsBackOff(t *testing.T) {
+	t.Parallel()
+	w, writer, peer := newZonePair(t, engine.Config{})
+	w.breakLink(writer, peer)
+	countMessages := func(writes int) int {
+		before := w.pipe(writer, peer).delivered
+		for range writes {
+			w.insert(writer, 1, 1)
+			w.run(10 * time.Millisecond)
+		}
+		return w.pipe(writer, peer).delivered - before
+	}
+
+	if got := countMessages(500); got < 10 || got > 30 {
+		t.Errorf("the link carried %d messages in the gap's first 5 s, want 10 to 30", got)
+	}
+	if got := countMessages(500); got < 4 || got > 6 {
+		t.Errorf("the link carried %d messages in the next 5 s, want about 5", got)
+	}
+
+	w.cut = nil
+	w.converge(time.Minute)
+	before := peer.e.Stats().LiveApplied
+	w.insert(writer, 1, 1)
+	w.run(2 * remoteDelay)
+	if got := peer.e.Stats().LiveApplied - before; got != 1 {
+		t.Errorf("after the gap had closed, the link delivered %d updates, want 1", got)
+	}
+}
