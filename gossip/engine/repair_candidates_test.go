@@ -3,6 +3,7 @@ package engine_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -130,4 +131,59 @@ func TestAuditWaitsForResync(t *testing.T) {
 	dropsBatches = false
 	w.converge(time.Minute)
 	w.until(time.Minute, "the node is audited", func() bool { return answers > 0 })
+}
+
+// An audit of a peer that is far behind would list a range for each overwrite that it lacks. But a
+// peer that stays behind must be audited too.
+func TestAuditWaitsForCatchUp(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct{ keys, size int }{
+		"many updates":  {keys: 1100, size: 1},
+		"large updates": {keys: 100, size: 10_000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1, 2, forgetting)
+			w.skipChecks = true
+			a, behind := w.nodes[0], w.nodes[1]
+			w.mustWrite(a, "s", "deleted", "")
+			w.writeTTL(a, "audited", time.Hour)
+			w.converge(time.Minute)
+			w.until(time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
+
+			// Without batches, the peer stays behind, and clean.
+			dropsBatches := false
+			var audits int
+			var firstAck time.Time
+			w.intercept = func(m *message.Message, _ *delivery) bool {
+				if m.Kind == message.Repair && m.Repair.Phase == message.RepairDiffer && m.From == behind.e.Self() {
+					audits++
+				}
+				if m.Kind == message.Ack && m.From == behind.e.Self() && firstAck.IsZero() {
+					firstAck = w.now
+				}
+				return !dropsBatches || len(m.Batches) == 0
+			}
+
+			for outage := range 2 { // the second outage gets a wait of its own
+				w.isolate(behind)
+				w.mustWriteDrafts(a, "s", drafts(tt.keys, func(i int) model.Draft {
+					return draft(keyNumbered(i), strings.Repeat("v", tt.size))
+				})...)
+				w.run(7 * time.Second) // an audit falls due
+
+				dropsBatches = true
+				audits = 0
+				firstAck = time.Time{}
+				w.cut = nil
+				w.until(time.Minute, "the peer is audited", func() bool { return audits > 0 })
+				if waited, want := w.now.Sub(firstAck), 3*forgetting.ReportInterval; waited < want {
+					t.Fatalf("outage %d: the audit began %v after the peer's return, want at least %v", outage, waited, want)
+				}
+
+				dropsBatches = false
+				w.converge(time.Minute)
+				w.run(10 * time.Second)
+			}
+		})
+	}
 }
