@@ -45,15 +45,12 @@ func testFaultyBridge(t *testing.T, perZone int, e event) {
 					c.causeEvent()
 				}
 
-				wait, limit := c.allowance(c.backlog()), 8*time.Second
+				limit := 8 * time.Second
 				if perZone == largeZone && e == outage && name == "slow" && zone == "a" {
-					// See "Slow bridges" in design/protocol.md. If no node bypassed
-					// the bridge, the zone would be a minute behind after this wait.
-					wait += 5 * largeZone * time.Second
-					limit = 2 * largeZone * time.Second
+					limit = 25 * time.Second // see "Slow bridges" in design/protocol.md
 				}
 
-				time.Sleep(wait)
+				time.Sleep(c.allowance(c.backlog()))
 				got := c.worstStaleness(c.members, steadyTime)
 				t.Logf("the other nodes are up to %v behind", got)
 				if got > limit {
