@@ -16,18 +16,21 @@
 //   - idle: After -settle, the cluster is measured for -rest.
 //   - restart: Up to ten nodes other than the seed are killed, one every 2 s. Each returns at once
 //     with the same name and address, and a new tag. This phase needs -tags.
+//   - tail: The work that the restarts have left for later. See "Leftovers" below.
 //   - starve: Eight busy processes per core run for -overload (30 s by default), while the nodes
 //     have the lowest priority. This phase runs only if you name it or pass -overload. Don't run it
 //     under nice.
 //   - deploy: After -settle, up to ten nodes other than the seed call Leave, one every 2 s. When
 //     one has exited, a node with a new name and address replaces it.
+//   - rollout: Like deploy, but all nodes are replaced, beginning with the seed. See "Leftovers".
 //   - deletes: One node deletes a key every 2 s. After -settle, the cluster is measured for -load
 //     (a minute by default). memberlist has no data, and skips this phase.
 //   - silence: Nodes write ten keys per second in total. After -settle, one host goes silent for
 //     every 15 s of -load. memberlist writes nothing, so compare only its time to detect the loss.
 //
-// The last three phases run only if you name them. The start always runs, but has a row only if it
-// is selected. A line on standard error gives each phase's main figures as soon as it ends.
+// The tail and the last four phases run only if you name them. The start always runs, but has a row
+// only if it is selected. A line on standard error gives each phase's main figures as soon as it
+// ends.
 //
 // # Figures
 //
@@ -56,6 +59,19 @@
 // Each cluster has its own network namespace if the command runs as root or under unshare -r.
 // Otherwise the traffic includes that of other programs, and the output says so. Each figure comes
 // from one run, so repeat the command before you trust a small difference.
+//
+// # Leftovers
+//
+// A process that ends leaves a vector entry and a tag behind, and a large cluster collects those
+// minutes later. So the windows of tail and rollout are not fixed. They end -window after ten nodes,
+// which call Status twice per second, have no leftovers. The tail's window begins where that of the
+// restarts ends, so their sum is the whole cost. memberlist has nothing to collect: it skips the
+// tail, and its rollout has a fixed window.
+//
+// These windows differ between systems, and much of them is idle. Compare the excess, which is the
+// cost less that of idling for the same time. It is scaled up from the idle phase, so a longer -rest
+// makes it more exact. "Collected by" counts from the start of the window. The nodes are first asked
+// when they have known each other for -hold, and the fixed part of the window is over.
 //
 // # Steady deletes
 //

@@ -62,10 +62,10 @@ func DefineFlags(fs *flag.FlagSet) *Flags {
 		listOf(&o.systems, "tree", "release", "memberlist"))
 	fs.Func("key", "with -processes, comma-separated encryption `settings`: on, off (default: both)",
 		listOf(&o.keys, "on", "off"))
-	fs.Func("phases", "with -processes, comma-separated `phases`: start, idle, restart, starve, deploy, deletes, silence (default: start and idle; -tags adds restart, and -overload adds starve)",
-		listOf(&o.phases, "start", "idle", "restart", "starve", "deploy", "deletes", "silence"))
+	fs.Func("phases", "with -processes, comma-separated `phases`: start, idle, restart, tail, starve, deploy, rollout, deletes, silence (default: start and idle; -tags adds restart, and -overload adds starve)",
+		listOf(&o.phases, "start", "idle", "restart", "tail", "starve", "deploy", "rollout", "deletes", "silence"))
 	fs.Float64Var(&o.rate, "rate", 10, "with -processes, `nodes` to start per second")
-	fs.DurationVar(&o.window, "window", 20*time.Second, "with -processes, how long to keep counting costs after the scheduled end of the starts, restarts, CPU shortage, or deploy")
+	fs.DurationVar(&o.window, "window", 20*time.Second, "with -processes, how long to keep counting costs after the scheduled end of the starts, restarts, CPU shortage, or deploy, and after the collection that ends a tail or rollout")
 	fs.DurationVar(&o.load, "load", time.Minute, "with -processes, how long the deletes and silence phases are measured")
 	fs.DurationVar(&o.hold, "hold", 10*time.Second, "with -processes, how long every node's member list must stay complete for the cluster to count as settled")
 	fs.DurationVar(&o.timeout, "timeout", 2*time.Minute, "with -processes, how long to wait until every node's member list is complete, writes have arrived, or tombstones are collected")
@@ -136,6 +136,7 @@ func (o *Options) setDefaults() {
 func (o Options) validate() error {
 	validRate := o.rate >= minRate && o.rate <= maxRate // false for NaN
 	hasRelease := slices.Contains(o.systems, "release")
+	awaitsCollection := o.selected("tail") || o.selected("rollout")
 	switch {
 	case o.Nodes < minNodes || o.Nodes > maxNodes:
 		return fmt.Errorf("-processes: %d, want %d to %d", o.Nodes, minNodes, maxNodes)
@@ -147,6 +148,12 @@ func (o Options) validate() error {
 		return errors.New("-against needs release in -systems")
 	case o.selected("restart") && !o.shared.Tags:
 		return errors.New("-phases: restart needs -tags, because only its tag shows that a node has restarted")
+	case o.selected("tail") && !o.selected("restart"):
+		return errors.New("-phases: tail needs restart")
+	case awaitsCollection && !o.selected("idle"):
+		return errors.New("-phases: tail and rollout need idle, whose cost they subtract")
+	case awaitsCollection && !o.shared.Tags:
+		return errors.New("-phases: rollout needs -tags, because a node that never wrote leaves nothing to collect")
 	case !o.selected("starve") && o.shared.Overload > 0:
 		return errors.New("-overload needs starve in -phases")
 	case o.selected("deletes") && o.load < deleteInterval:

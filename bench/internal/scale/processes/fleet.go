@@ -21,8 +21,8 @@ import (
 // port is below the range from which Linux picks the ports of outgoing connections.
 const port = 17946
 
-// A fleet is a cluster of node processes. The first node is the seed. Its methods must be called on
-// the goroutine of [inNetwork].
+// A fleet is a cluster of node processes. Its methods must be called on the goroutine of
+// [inNetwork].
 type fleet struct {
 	program string
 	hasData bool // the program accepts writes
@@ -33,6 +33,10 @@ type fleet struct {
 	running   []*process    // nil for a node that is not running
 	killedCPU time.Duration // total of the processes that have ended
 	keys      int           // how many have been used
+	seed      int           // the node that others join; the first one, until a rollout replaces it
+
+	lastWindow window // of the latest phase
+	idleWindow window // of the idle phase
 }
 
 // A process is a running node.
@@ -86,8 +90,8 @@ func (f *fleet) address(index int) string {
 
 func (f *fleet) command(index int, generation uint16) *exec.Cmd {
 	cmd := exec.Command(f.program, "-name", node.Name(index), "-bind", f.address(index))
-	if index > 0 {
-		cmd.Args = append(cmd.Args, "-seed", f.address(0))
+	if index != f.seed {
+		cmd.Args = append(cmd.Args, "-seed", f.address(f.seed))
 	}
 	if f.keyed {
 		cmd.Args = append(cmd.Args, "-key", strings.Repeat("k", 32))
@@ -127,7 +131,7 @@ func (f *fleet) start(ctx context.Context, index int) error {
 		p.err = p.readEvents(bufio.NewReader(stdout), f.views, index)
 	}()
 
-	if index > 0 {
+	if index != f.seed {
 		return nil
 	}
 	select {
@@ -193,9 +197,14 @@ func (f *fleet) replace(ctx context.Context, index int) error {
 		return p.failure(index)
 	}
 
+	successor := len(f.running)
+	if index == f.seed {
+		f.seed = f.members()[0] // only for the successor, which then takes over
+		defer func() { f.seed = successor }()
+	}
 	f.views.add()
 	f.running = append(f.running, nil)
-	return f.start(ctx, len(f.running)-1)
+	return f.start(ctx, successor)
 }
 
 // suspend stops a node's process for good, but leaves its sockets open.

@@ -27,6 +27,8 @@ type phase struct {
 	step     func(ctx context.Context, i int) error
 
 	load load // nil if the data does not change
+
+	awaitsCollection bool // the window extends until the leftovers of ended processes are collected
 }
 
 // plan returns the selected phases. The start phase is always included, because the others need it.
@@ -56,10 +58,24 @@ func (o Options) plan(f *fleet) []phase {
 	deploy.pause = o.shared.Settle
 	deploy.step = func(ctx context.Context, i int) error { return f.replace(ctx, target(i)) }
 
+	// The seed goes first, so that the new nodes join its successor, and don't retry a dead seed.
+	rollout := phase{name: "rollout", pause: o.shared.Settle, steps: o.Nodes, interval: restartInterval, awaitsCollection: true}
+	rollout.window = rollout.due(rollout.steps-1) + o.window
+	var old []int
+	rollout.step = func(ctx context.Context, i int) error {
+		if i == 0 {
+			old = f.members()
+		}
+		return f.replace(ctx, old[i])
+	}
+
+	tail := phase{name: "tail", awaitsCollection: true}
+
 	// The order matters: deletes needs an empty map, and a silent node would delay collection.
 	phases := []phase{start}
-	for _, p := range []phase{idle, restart, starve, deploy, o.deletesPhase(f), o.silencePhase(f)} {
-		possible := p.load == nil || f.hasData
+	for _, p := range []phase{idle, restart, tail, starve, deploy, rollout, o.deletesPhase(f), o.silencePhase(f)} {
+		needsData := p.load != nil || p.name == "tail"
+		possible := !needsData || f.hasData
 		if o.selected(p.name) && possible {
 			phases = append(phases, p)
 		}
@@ -110,7 +126,7 @@ func (o Options) measure(ctx context.Context, f *fleet, p phase, r *result) erro
 
 	r.Action = seconds(acted.Sub(first.at))
 	r.FalseFailures, r.Accused = f.views.takeFailures()
-	m.setCosts(r)
+	f.lastWindow = m.setCosts(r)
 	return nil
 }
 
@@ -163,7 +179,8 @@ func (m *meter) firstFrom(t time.Time) sample {
 	return m.last()
 }
 
-func (m *meter) setCosts(r *result) {
+// setCosts fills in the costs of r, and returns the window that they cover.
+func (m *meter) setCosts(r *result) window {
 	begin := m.samples[0]
 	end := m.firstFrom(m.windowEnd)
 	r.Window = seconds(end.at.Sub(begin.at))
@@ -177,7 +194,11 @@ func (m *meter) setCosts(r *result) {
 	last := m.last()
 	recent := m.firstFrom(last.at.Add(-finalPeriod))
 	r.FinalCPU = last.coresSince(recent) / report.Number(r.Nodes)
+	return window{begin, end}
 }
+
+// A window is the time for which a phase's costs are counted.
+type window struct{ begin, end sample }
 
 // A sample holds the kernel's running totals for a fleet.
 type sample struct {

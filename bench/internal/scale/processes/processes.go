@@ -119,9 +119,14 @@ func (o Options) measureCluster(ctx context.Context, s system, key string, emit 
 			measure := o.measure
 			if p.load != nil {
 				measure = o.measureUnderLoad
+			} else if p.awaitsCollection {
+				measure = o.measureUntilCollected
 			}
 			if err := measure(ctx, f, p, &r); err != nil {
 				return fmt.Errorf("%s: %w", p.name, err)
+			}
+			if p.name == "idle" {
+				f.idleWindow = f.lastWindow
 			}
 
 			if !r.Settled {

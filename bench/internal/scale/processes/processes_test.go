@@ -38,6 +38,9 @@ func TestInvalidFlags(t *testing.T) {
 		"-processes 3 -rate NaN":                "-rate: NaN",
 		"-processes 3 -key yes":                 `"yes" is not one of on, off`,
 		"-processes 3 -phases restart":          "restart needs -tags",
+		"-processes 3 -phases idle,tail":        "tail needs restart",
+		"-processes 3 -phases rollout":          "need idle",
+		"-processes 3 -phases idle,rollout":     "rollout needs -tags",
 		"-processes 3 -systems release":         "release needs -against",
 		"-processes 3 -systems tree -against v": "-against needs release",
 		"-processes 3 -load 0s":                 "-load: 0s",
@@ -47,6 +50,17 @@ func TestInvalidFlags(t *testing.T) {
 		if _, err := parse(args, Shared{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error = %v, want %q", args, err, want)
 		}
+	}
+}
+
+func TestExcessOverIdle(t *testing.T) {
+	at := func(second, cpu, bytes int64) sample {
+		return sample{at: time.Unix(second, 0), cpu: time.Duration(cpu) * time.Second, traffic: traffic{bytes: bytes}}
+	}
+	idle := window{at(10, 5, 1000), at(20, 7, 1100)}
+	tail := window{at(50, 20, 2000), at(80, 30, 3000)}
+	if cpu, bytes := tail.excessOver(idle); cpu != 4 || bytes != 700 {
+		t.Errorf("the excess is %v s and %v bytes, want 4 and 700", cpu, bytes)
 	}
 }
 

@@ -27,6 +27,7 @@ type result struct {
 
 	Collection *collection `json:"collection,omitempty"` // only in the deletes phase
 	Delivery   *delivery   `json:"delivery,omitempty"`   // only in the silence phase, if the system has data
+	Leftovers  *leftovers  `json:"leftovers,omitempty"`  // only in the tail and rollout phases
 
 	// The remaining figures cover only the window.
 	Window      report.Number `json:"window_s"`
@@ -48,6 +49,9 @@ func (o Options) printTables(w io.Writer, results []result) {
 	}
 	if slices.ContainsFunc(results, func(r result) bool { return r.Delivery != nil }) {
 		printDelivery(w, results)
+	}
+	if slices.ContainsFunc(results, func(r result) bool { return r.Leftovers != nil }) {
+		printLeftovers(w, results)
 	}
 }
 
@@ -140,6 +144,21 @@ func printDelivery(w io.Writer, results []result) {
 	t.Print(w)
 }
 
+func printLeftovers(w io.Writer, results []result) {
+	t := report.Table{
+		Title:       "Costs until the leftovers of ended processes are collected\nThe excess is what remains after subtracting an idle cluster's cost for the same time.",
+		Header:      []string{"phase", "key", "system", "collected\nby (s)", "window\n(s)", "CPU\n(s)", "excess", "MB", "excess"},
+		TextColumns: 2,
+	}
+	for _, r := range results {
+		if l := r.Leftovers; l != nil {
+			t.Add(r.Phase, r.key(), r.System, report.Fixed(l.Collected, 0), report.Fixed(r.Window, 0),
+				report.Fixed(r.CPU, 1), report.Fixed(l.ExcessCPU, 1), report.Fixed(float64(r.Bytes)/1e6, 1), report.Fixed(l.ExcessBytes/1e6, 1))
+		}
+	}
+	t.Print(w)
+}
+
 // summary returns the main figures in one line, to show before the tables are complete.
 func (o Options) summary(r result) string {
 	s := fmt.Sprintf("all known after %.1f s", r.Known)
@@ -152,6 +171,9 @@ func (o Options) summary(r result) string {
 	if c := r.Collection; c != nil {
 		s += fmt.Sprintf("; %.0f bytes/s per node; tombstones waited %.1f s, at most %.1f s; %d never collected",
 			r.ByteRate, c.MeanWait, c.LongestWait, c.Uncollected)
+	}
+	if l := r.Leftovers; l != nil {
+		s += fmt.Sprintf("; above idle: %.1f s of CPU, %.1f MB", l.ExcessCPU, l.ExcessBytes/1e6)
 	}
 	if d := r.Delivery; d != nil {
 		s += fmt.Sprintf("; %d of %d writes late, %d of them written over %v after a loss; slowest %.2f s; %d never arrived",

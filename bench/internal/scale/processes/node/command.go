@@ -11,7 +11,7 @@ const (
 	// LeaveTimeout is how long a node may take to leave.
 	LeaveTimeout = time.Minute
 
-	// CountInterval is how often a node counts its updates after a [Count] command.
+	// CountInterval is how often a node counts its updates after a [Count] or [Await] command.
 	CountInterval = 500 * time.Millisecond
 )
 
@@ -24,6 +24,7 @@ const (
 	Delete           // delete the key
 	Watch            // from now on, report an Arrived event for each key
 	Count            // from now on, report a Counted event when the number of updates changes
+	Await            // report a Collected event once nothing remains of ended processes
 )
 
 // A Command is an instruction from the benchmark to a node.

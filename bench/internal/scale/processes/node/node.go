@@ -47,6 +47,7 @@ const (
 	MemberChanged Kind = iota // the node has a new view of one member
 	Arrived                   // the node shows the key with the event's Number
 	Counted                   // the node retains Number updates, including tombstones
+	Collected                 // the node has no tombstones, and no vector entries of ended processes
 )
 
 // An Event is something that a node has observed.
@@ -101,6 +102,11 @@ func (r *Reporter) ReportArrival(key string) {
 // ReportCount records how many updates the node retains.
 func (r *Reporter) ReportCount(updates int) {
 	r.add(Event{UnixNano: time.Now().UnixNano(), Kind: Counted, Number: uint32(updates)})
+}
+
+// ReportCollected records that the node has collected the leftovers of ended processes.
+func (r *Reporter) ReportCollected() {
+	r.add(Event{UnixNano: time.Now().UnixNano(), Kind: Collected})
 }
 
 func (r *Reporter) add(e Event) {

@@ -62,6 +62,8 @@ func run(c node.Config, reporter *node.Reporter) error {
 				go reportArrivals(ctx, data, reporter)
 			case node.Count:
 				go reportCounts(n, reporter)
+			case node.Await:
+				go reportCollected(n, reporter)
 			default:
 				err = fmt.Errorf("unknown command %d", command.Op)
 			}
@@ -98,6 +100,17 @@ func reportCounts(n *gossip.Node, reporter *node.Reporter) {
 				reported = s.Updates
 				reporter.ReportCount(reported)
 			}
+		}
+	}
+}
+
+// reportCollected relies on each running node having one vector entry, for its tag.
+func reportCollected(n *gossip.Node, reporter *node.Reporter) {
+	for range time.Tick(node.CountInterval) {
+		s := n.Status()
+		if s.Oldest.IsZero() && s.Vector.Len() == s.Peers+1 {
+			reporter.ReportCollected()
+			return
 		}
 	}
 }
