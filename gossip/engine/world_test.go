@@ -704,7 +704,12 @@ func (w *world) expired() int {
 }
 
 // status returns the status of the node's first space.
-func (n *node) status() engine.SpaceStatus { return n.e.Spaces()[0] }
+func (n *node) status() engine.SpaceStatus {
+	if all := n.e.Spaces(); len(all) > 0 {
+		return all[0]
+	}
+	return engine.SpaceStatus{} // the node has forgotten the space
+}
 
 // valueOf returns the value of a key, or "" if there is none.
 func (n *node) valueOf(key string) string {

@@ -225,6 +225,9 @@ func (g gen) message(kind message.Kind) *message.Message {
 		}
 		m.Hashes = append(m.Hashes, h)
 	}
+	for range g.count(2) {
+		m.Types = append(m.Types, message.SpaceType{Space: g.space(), Type: "map", Basis: message.TypeBasis(g.count(int(message.TypeWritten)))})
+	}
 	if g.bool() {
 		m.ReportSum = g.number()
 	}

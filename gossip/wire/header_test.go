@@ -17,7 +17,7 @@ func TestHeaderEndsAtFirstKey(t *testing.T) {
 	key := []byte("the first key")
 	rapid.Check(t, func(t *rapid.T) {
 		m := gen{t: t}.anyMessage()
-		m.Digest.Sketch, m.Hashes, m.Reports = nil, nil, nil // only exchanges have these, which are of type bin too
+		m.Digest.Sketch, m.Hashes, m.Types, m.Reports = nil, nil, nil, nil // only exchanges have these, which are of type bin too
 		first := slices.IndexFunc(m.Batches, func(b message.Batch) bool { return len(b.Updates) > 0 })
 		if first >= 0 {
 			m.Batches[first].Updates[0].Key = key

@@ -127,7 +127,7 @@ func (c *chunk) search(version clock.Version) (int, bool) {
 
 // insert adds an update whose version is not retained.
 func (l *chunks) insert(o *Hashed, h *Hasher) {
-	s := l.origins.slotOf(o)
+	s := l.slotOf(o)
 	version := o.Update.Version
 	l.count++
 	if dependsOnOthers(o.Update) {

@@ -208,8 +208,8 @@ func TestDetachConcurrently(t *testing.T) {
 	})
 }
 
-// Attach rejects a model whose type differs from the one that the space had on this node, or has on
-// a peer.
+// Attach rejects a model whose type differs from the one that the space's data had on this node, or that
+// it has on a peer.
 func TestOtherTypeIsRefused(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -226,13 +226,9 @@ func TestOtherTypeIsRefused(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		wrong(b, `"s" is a map at a, but the new model is a other`)
+		a.Set(t, "k", "v")
 		fixture.Must(t, a.Detach("s"))
 		wrong(a, `"s" was a map on this node, but the new model is a other`)
-		time.Sleep(10 * time.Second)
-		var o firstWriteWins
-		if err := b.Attach("s", &o); err != nil {
-			t.Errorf("Attach after all other nodes detached = %v, want nil", err)
-		}
 	})
 }
 

@@ -6,6 +6,7 @@ package logqueue
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 )
@@ -32,6 +33,9 @@ type Queue struct {
 	idle     chan struct{}     // closed when the queue has drained; nil while no goroutine is running
 	closed   bool
 }
+
+// manyLimiters is the number of limiters from which the idle ones are dropped. A kind may name a space.
+const manyLimiters = 256
 
 // line is a queued record and its handler, which is Queue.next or was derived from it.
 type line struct {
@@ -94,12 +98,15 @@ func (q *Queue) Every(interval time.Duration, kind string, level slog.Level, msg
 	if !mayAccept(q.next, level) || q.closed {
 		return
 	}
+	now := time.Now()
 	k := q.limiters[kind]
 	if k == nil {
+		if len(q.limiters) >= manyLimiters {
+			maps.DeleteFunc(q.limiters, func(_ string, k *limiter) bool { return !now.Before(k.next) })
+		}
 		k = &limiter{}
 		q.limiters[kind] = k
 	}
-	now := time.Now()
 	if now.Before(k.next) {
 		k.omitted++
 		return

@@ -474,17 +474,17 @@ func wrongType(w *world) {
 	var counts model.Counter
 	w.must(c.launch("d").node.Attach("colors", &counts))
 	c.process("d").awaitSynced()
-	w.must(counts.Add(w.ctx, "sky", 1))
+	if err := counts.Add(w.ctx, "sky", 1); !errors.Is(err, gossip.ErrModelType) {
+		w.t.Errorf("Add = %v, want ErrModelType", err)
+	}
 	time.Sleep(25 * time.Minute) // the alert must outlast the increase of the counter
 
 	w.diagnose()
-	w.logged("a", "model type conflict")
-	w.must(c.process("d").node.Decommission(w.ctx))
-	w.must(os.RemoveAll(c.process("d").cfg.Dir))
+	w.logged("d", "model type conflict")
+	w.must(c.process("d").node.Close())
 	time.Sleep(time.Second)
 	var corrected model.Map[string]
 	w.must(c.launch("d").node.Attach("colors", &corrected))
-	w.must(colors.Set(w.ctx, "sky", "blue"))
 	time.Sleep(20 * time.Minute)
 
 	if got, _ := corrected.Get("sky"); got != "blue" || corrected.Len() != 1 {
