@@ -1,6 +1,6 @@
 package model
 
-import "sync"
+import "sync/atomic"
 
 // A key makes a round trip if it changes, and returns to its reported state before the loop of a
 // watch takes the change. The program may have read the key in between, so the watch reports both
@@ -24,17 +24,35 @@ type transientKeys struct {
 	// The hashes of the keys that the last two batches reported as deleted. A loop that reads each
 	// reported key may have found one of them back. It takes two batches, because a reader can see a
 	// write before the watch does.
-	mu               sync.Mutex
-	deleted, earlier map[uint32]bool
+	deleted atomic.Pointer[hashSet] // the loop sets it while Note may run; never modified afterward
+	earlier *hashSet
+}
+
+// A hashSet is a set of the hashes of keys. A nil pointer to one is empty.
+type hashSet map[uint32]bool
+
+func (s *hashSet) has(hash uint32) bool { return s != nil && (*s)[hash] }
+
+func (s *hashSet) len() int {
+	if s == nil {
+		return 0
+	}
+	return len(*s)
+}
+
+// with adds a hash to s, and returns s, or a new set if s is nil.
+func (s *hashSet) with(hash uint32) *hashSet {
+	if s == nil {
+		s = &hashSet{}
+	}
+	(*s)[hash] = true
+	return s
 }
 
 // admit reports whether the pending batch must keep a key that has come and gone. It rarely calls
 // canDecode, which reports whether the key's value would cause an event.
 func (t *transientKeys) admit(hash uint32, canDecode func() bool) bool {
-	t.mu.Lock()
-	wasReported := t.deleted[hash] || t.earlier[hash]
-	t.mu.Unlock()
-	if wasReported {
+	if t.deleted.Load().has(hash) || t.earlier.has(hash) {
 		return true
 	}
 
@@ -47,14 +65,11 @@ func (t *transientKeys) admit(hash uint32, canDecode func() bool) bool {
 	return true
 }
 
-// noteDelete records that the loop is about to report a delete. Only the loop calls it.
-func (t *transientKeys) noteDelete(hash uint32) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.deleted == nil {
-		t.deleted = map[uint32]bool{}
+// noteDeletes records the deletes of a batch, if it has any. The loop calls it before it reports them.
+func (t *transientKeys) noteDeletes(deleted *hashSet) {
+	if deleted != nil {
+		t.deleted.Store(deleted)
 	}
-	t.deleted[hash] = true
 }
 
 // noteTake records that the loop has taken n changes. Like Watcher.Take, it runs concurrently with
@@ -63,10 +78,9 @@ func (t *transientKeys) noteTake(n int) {
 	t.admitted = 0
 	switch {
 	case n > 0:
-		t.earlier = t.deleted
-		t.deleted = nil
-	case len(t.deleted)+len(t.earlier) > bufferSlack: // an idle watch must not hold much
+		t.earlier = t.deleted.Swap(nil)
+	case t.deleted.Load().len()+t.earlier.len() > bufferSlack: // an idle watch must not hold much
 		t.earlier = nil
-		t.deleted = nil
+		t.deleted.Store(nil)
 	}
 }
