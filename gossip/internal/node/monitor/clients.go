@@ -1,12 +1,5 @@
 package monitor
 
-import (
-	"slices"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-)
-
 const (
 	clientOption = "SyncConfig.Client"
 
@@ -34,11 +27,4 @@ func (m *Monitor) isOfflineClient(name string) bool {
 	e := m.core.Engine
 	c, _ := e.Contact(name)
 	return !m.InGroup && !c.Member && e.IsGone(name) && e.IsAbsent(name)
-}
-
-// hasOfflineClients reports whether any offline client has written, or holds up collection. It
-// takes O(nodes). core.Mu must be held for writing.
-func (m *Monitor) hasOfflineClients(e *engine.Engine) bool {
-	isOffline := func(id clock.Replica) bool { return m.isOfflineClient(id.Node) }
-	return slices.ContainsFunc(e.Writers(true), isOffline) || slices.ContainsFunc(e.Awaited(), m.isOfflineClient)
 }
