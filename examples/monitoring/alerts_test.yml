@@ -55,7 +55,7 @@ tests:
           - exp_labels: {severity: critical, node: a}
             exp_annotations:
               summary: a cannot reach any of its seeds
-              description: &alone The node is isolated and serves only its own state. Its log says why each address in Config.Join failed.
+              description: &alone The node has only its own state, and a new node waits to sync. Its log says why each address in Config.Join failed.
           - exp_labels: {severity: critical, node: c}
             exp_annotations: {summary: c cannot reach any of its seeds, description: *alone}
   - name: members that disappear

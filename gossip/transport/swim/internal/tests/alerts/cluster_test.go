@@ -27,12 +27,8 @@ import (
 
 const week = 7 * 24 * time.Hour
 
-// The settings of the scenarios. Some have a long RemoveAfter, to which the rules must adapt.
-var (
-	checklist     = gossip.Config{JoinTimeout: time.Minute, RemoveAfter: time.Hour}
-	autoscaled    = gossip.Config{ExcludeAfter: time.Hour}
-	servesDevices = gossip.Config{JoinTimeout: time.Minute, RemoveAfter: week, ExcludeAfter: week}
-)
+// defaults leaves a node with only its name, address, seeds, key, directory, and metrics.
+var defaults gossip.Config
 
 // A cluster is a set of nodes that Prometheus scrapes as one job.
 type cluster struct {
@@ -78,7 +74,7 @@ func (w *world) memnetCluster(job string, cfg gossip.Config, names ...string) *c
 
 // swimCluster returns a cluster for the real transport, with a shared key and no nodes yet.
 func (w *world) swimCluster(seeds ...string) *cluster {
-	c := w.newCluster("app", checklist)
+	c := w.newCluster("app", defaults)
 	c.seeds = seeds
 	c.addrs = map[string]netip.AddrPort{}
 	c.secure = useKey(1)
@@ -138,7 +134,7 @@ func (c *cluster) connect(node gossip.Config) (transport.Transport, error) {
 
 	self := c.addr(node.Name)
 	cfg := swim.Config{
-		Name: node.Name, Bind: self.String(), RemoveAfter: node.RemoveAfter, Logger: node.Logger,
+		Name: node.Name, Cluster: node.Cluster, Bind: self.String(), RemoveAfter: node.RemoveAfter, Logger: node.Logger,
 		MaxStream: 16 << 20,
 	}
 	for _, seed := range c.seeds {

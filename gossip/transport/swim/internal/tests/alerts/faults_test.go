@@ -15,6 +15,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	nodehook "github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -28,7 +29,11 @@ var faults = []scenario{
 	},
 	{
 		name: "crash", play: crash,
-		raises: []string{"NodeFailed", "NodeGone", "MembersMissing"},
+		raises: []string{"NodeFailed", "NodeGone", "MembersMissing"}, through: []string{"max by (job)"},
+	},
+	{
+		name: "all nodes gone", play: allNodesGone,
+		raises: []string{"MembersMissing"}, through: []string{"0 *"},
 	},
 	{
 		name: "crash after a canary", play: crashAfterCanary,
@@ -48,7 +53,7 @@ var faults = []scenario{
 	},
 	{
 		name: "lost majority", play: lostMajority,
-		raises: []string{"NodeFailed", "MembersMissing", "MajorityLost"},
+		raises: []string{"MembersMissing", "MajorityLost"}, mayRaise: []string{"NodeFailed"},
 	},
 	{
 		name: "one of two lost", play: oneOfTwoLost,
@@ -56,7 +61,17 @@ var faults = []scenario{
 	},
 	{
 		name: "wrong key", play: wrongKey,
-		raises: []string{"NodeAlone", "NodeBehind", "StrangersRefused"},
+		raises:  []string{"NodeAlone", "NodeBehind", "StrangersRefused"},
+		through: []string{`rate(scuttlebutt_transport_total{counter="reject_key"}`},
+	},
+	{
+		name: "wrong cluster name", play: wrongClusterName,
+		raises: []string{"NodeAlone", "StrangersRefused"}, mayRaise: []string{"NodeBehind"},
+		through: []string{`rate(scuttlebutt_transport_total{counter="reject_label"}`},
+	},
+	{
+		name: "all seeds missing", play: allSeedsMissing,
+		raises: []string{"NodeAlone", "NodeBehind"}, through: []string{"scuttlebutt_synced"},
 	},
 	{
 		name: "dead seed", play: deadSeed,
@@ -69,6 +84,15 @@ var faults = []scenario{
 	{
 		name: "slow line", play: slowLine,
 		raises: []string{"NodeLagging", "PeerLagging", "NewsIsOld"}, mayRaise: []string{"NodeBehind"},
+	},
+	{
+		name: "backlog", play: backlog,
+		raises: []string{"NodeBehind", "NodeLagging", "PeerLagging"}, through: []string{"scuttlebutt_pending"},
+		mayRaise: []string{"NewsIsOld"},
+	},
+	{
+		name: "backlog in a group", play: backlogInGroup,
+		raises: []string{"GroupBehind"}, through: []string{"scuttlebutt_group_lag_seconds"},
 	},
 	{
 		name: "overload", play: overload,
@@ -92,11 +116,15 @@ var faults = []scenario{
 	},
 	{
 		name: "wrong type", play: wrongType,
-		raises: []string{"ModelTypeConflict"},
+		raises: []string{"ModelTypeConflict"}, through: []string{"scuttlebutt_conflicting_spaces"},
+	},
+	{
+		name: "wrong type on a device", play: wrongTypeOnDevice,
+		raises: []string{"ModelTypeConflict"}, through: []string{"increase(scuttlebutt_type_conflicts_total"},
 	},
 	{
 		name: "wrong type in a group", play: wrongTypeInGroup,
-		raises: []string{"ModelTypeConflict"},
+		raises: []string{"ModelTypeConflict"}, through: []string{"scuttlebutt_group_conflicting_spaces"},
 	},
 	{
 		name: "cloned device", play: clonedDevice,
@@ -108,7 +136,7 @@ var faults = []scenario{
 	},
 	{
 		name: "holder down", play: holderDown,
-		raises: []string{"GroupBehind"},
+		raises: []string{"GroupBehind"}, through: []string{"scuttlebutt_groups"},
 	},
 	{
 		name: "lost copy of a group", play: lostGroupCopy,
@@ -128,7 +156,11 @@ var faults = []scenario{
 	},
 	{
 		name: "unreadable file", play: unreadableFile,
-		raises: []string{"ReloadFails"},
+		raises: []string{"ReloadFails"}, through: []string{"scuttlebutt_reload_failed"},
+	},
+	{
+		name: "unreadable access file", play: unreadableAccessFile,
+		raises: []string{"ReloadFails", "NodeGone"}, through: []string{"(last_over_time(scuttlebutt_reload_failed"},
 	},
 }
 
@@ -139,8 +171,9 @@ const (
 	recovery = 9 * time.Minute
 )
 
+// With a long RemoveAfter, the member is still listed as failed when the slowest alert fires.
 func crash(w *world) {
-	c := w.ordinary(checklist)
+	c := w.ordinary(gossip.Config{RemoveAfter: time.Hour})
 	time.Sleep(warmUp)
 
 	w.breakNow()
@@ -152,9 +185,23 @@ func crash(w *world) {
 	time.Sleep(brief)
 }
 
+// No node is left to report the loss, and service discovery lists none.
+func allNodesGone(w *world) {
+	c := w.single(defaults)
+	time.Sleep(recovery)
+
+	w.breakNow()
+	c.destroy("a")
+	time.Sleep(20 * time.Minute)
+
+	w.diagnose()
+	c.start("a")
+	time.Sleep(brief)
+}
+
 // The departure of the canary must neither hide the crash, nor prolong its alert.
 func crashAfterCanary(w *world) {
-	c := w.ordinary(checklist)
+	c := w.ordinary(defaults)
 	c.start("d", "canary")
 	time.Sleep(warmUp)
 	c.leave("canary")
@@ -169,9 +216,9 @@ func crashAfterCanary(w *world) {
 	time.Sleep(brief)
 }
 
-// With the default RemoveAfter, the members soon forget the failure.
+// The members soon forget the failure.
 func lostMachine(w *world) {
-	c := w.ordinary(gossip.Config{})
+	c := w.ordinary(defaults)
 	c.start("d")
 	time.Sleep(warmUp)
 
@@ -185,7 +232,7 @@ func lostMachine(w *world) {
 }
 
 func pendingPod(w *world) {
-	c := w.ordinary(checklist)
+	c := w.ordinary(defaults)
 	time.Sleep(warmUp)
 
 	w.breakNow()
@@ -199,7 +246,7 @@ func pendingPod(w *world) {
 
 // The node is running, so the remedy is to reconnect it, not to retire it.
 func partition(w *world) {
-	c := w.ordinary(checklist)
+	c := w.ordinary(defaults)
 	c.newClient("device", "a")
 	time.Sleep(warmUp)
 
@@ -207,7 +254,7 @@ func partition(w *world) {
 	c.memnet.Partition([]string{"c"})
 	c.overrule(c.process("c"), "a")
 	stop := c.serveSessions("b")
-	time.Sleep(recovery)
+	time.Sleep(8 * time.Minute) // within RemoveAfter
 
 	w.diagnose()
 	w.wantNames(w.logged("a", "dead data outweighs live data"), "c")
@@ -218,7 +265,7 @@ func partition(w *world) {
 
 // Two of three servers are lost for good, while a device with an unsent write is offline.
 func lostMajority(w *world) {
-	c := w.ordinary(servesDevices)
+	c := w.ordinary(defaults)
 	device := c.newClient("device", "a")
 	c.overrule(device, "a")
 	time.Sleep(warmUp)
@@ -228,18 +275,13 @@ func lostMajority(w *world) {
 	time.Sleep(20 * time.Minute)
 
 	w.diagnose()
-	advice := w.logged("a", "the majority is lost")
-	w.wantNames(advice, "b", "c")
+	w.wantNames(w.logged("a", "use RetireUnreachable"), "b", "c")
 	w.wantNames(w.logged("a", "collection of deleted keys is blocked"), "b", "c")
 	survivor := c.process("a")
-	if strings.Contains(advice, "RetireUnreachable") {
-		_, err := survivor.node.RetireUnreachable(w.ctx)
-		w.must(err)
-	} else {
-		w.must(survivor.node.Retire(w.ctx, "b"))
-		w.must(survivor.node.Retire(w.ctx, "c"))
-	}
+	_, err := survivor.node.RetireUnreachable(w.ctx)
+	w.must(err)
 	time.Sleep(brief)
+	w.wantNames(w.logged("a", "retired unreachable nodes"), "b", "c")
 
 	c.start("d", "e")
 	time.Sleep(brief)
@@ -247,9 +289,8 @@ func lostMajority(w *world) {
 	time.Sleep(brief)
 }
 
-// Without clients, the log also offers RetireUnreachable.
 func oneOfTwoLost(w *world) {
-	c := w.memnetCluster("app", checklist, "a", "b")
+	c := w.memnetCluster("app", defaults, "a", "b")
 	c.serve("a", usualPause)
 	time.Sleep(warmUp)
 
@@ -272,7 +313,7 @@ func oneOfTwoLost(w *world) {
 }
 
 func followerWithoutStream(w *world) {
-	replicas := w.memnetCluster("replicas", checklist, "f", "g")
+	replicas := w.memnetCluster("replicas", defaults, "f", "g")
 	upstream := w.busyUpstream()
 	time.Sleep(2 * time.Minute)
 
@@ -306,6 +347,43 @@ func wrongKey(w *world) {
 	c.secure = useKey(1)
 	c.start("c")
 	time.Sleep(recovery)
+}
+
+func wrongClusterName(w *world) {
+	c := w.swimCluster("a")
+	c.start("a")
+	c.serve("a", usualPause)
+	time.Sleep(brief)
+
+	w.breakNow()
+	c.launch("b", func(cfg *gossip.Config) { cfg.Cluster = "staging" })
+	time.Sleep(recovery)
+
+	w.diagnose()
+	c.crash("b")
+	w.must(os.RemoveAll(c.process("b").cfg.Dir))
+	c.start("b")
+	time.Sleep(recovery)
+}
+
+// A new node has a wrong list of seeds, so it waits until the list is corrected.
+func allSeedsMissing(w *world) {
+	c := w.swimCluster("a")
+	c.start("a")
+	c.serve("a", usualPause)
+	time.Sleep(brief)
+
+	w.breakNow()
+	c.seeds = []string{"scrapped", "mistyped"}
+	c.launch("b")
+	time.Sleep(14 * time.Minute)
+
+	w.diagnose()
+	w.logged("b", "this node is not ready")
+	c.crash("b")
+	c.seeds = []string{"a"}
+	c.start("b")
+	time.Sleep(brief)
 }
 
 func deadSeed(w *world) {
@@ -348,7 +426,7 @@ func (c *cluster) upload(name string, pause time.Duration) (stop func()) {
 }
 
 func slowLine(w *world) {
-	c := w.memnetCluster("app", checklist, "a", "b", "c")
+	c := w.memnetCluster("app", defaults, "a", "b", "c")
 	w.must(c.data.churn(w.ctx, c.process("a").node, &c.process("a").data))
 	c.upload("a", time.Second)
 	time.Sleep(brief)
@@ -362,9 +440,59 @@ func slowLine(w *world) {
 	time.Sleep(recovery)
 }
 
+// fallBehind writes 2 MB to a map while the node b is briefly cut off, and then reconnects b over a
+// line that needs more than half an hour for that.
+func (c *cluster) fallBehind(m *model.Map[string]) {
+	c.memnet.Partition([]string{"b"})
+	time.Sleep(30 * time.Second)
+	value := strings.Repeat("v", 1000)
+	for range 2000 {
+		c.world.must(m.Set(c.world.ctx, c.data.newKey(), value))
+	}
+
+	c.memnet.SetFaults(memnet.Faults{MinDelay: time.Millisecond, Calls: true})
+	c.memnet.SetBandwidth("b", 8*1000)
+	c.memnet.Heal()
+}
+
+func backlog(w *world) {
+	c := w.memnetCluster("app", defaults, "a", "b")
+	a := c.process("a")
+	w.must(c.data.churn(w.ctx, a.node, &a.data))
+	time.Sleep(brief)
+
+	w.breakNow()
+	c.fallBehind(&a.data)
+	time.Sleep(14 * time.Minute)
+
+	w.diagnose()
+	c.memnet.SetBandwidth("b", 0)
+	time.Sleep(recovery)
+}
+
+func backlogInGroup(w *world) {
+	c := w.memnetCluster("app", defaults, "a", "b")
+	l := w.newLedger()
+	a, b := c.process("a").joinGroup("orders"), c.process("b").joinGroup("orders")
+	l.copies["a"], l.copies["b"] = &a.data, &b.data
+	time.Sleep(time.Minute)
+	w.must(l.churn(w.ctx, a.group.Node, &a.data))
+	time.Sleep(brief)
+
+	w.breakNow()
+	var uploads model.Map[string]
+	w.must(a.group.Attach("uploads", &uploads))
+	c.fallBehind(&uploads)
+	time.Sleep(20 * time.Minute)
+
+	w.diagnose()
+	c.memnet.SetBandwidth("b", 0)
+	time.Sleep(brief)
+}
+
 // A program writes as fast as it can, over a line that MaxLag keeps from filling up.
 func overload(w *world) {
-	cfg := checklist
+	cfg := defaults
 	cfg.MaxLag = 2 * time.Second
 	c := w.ordinary(cfg)
 	c.memnet.SetBandwidth("b", 8*40_000)
@@ -388,7 +516,7 @@ func (c *driftingClock) Shows(now time.Time) time.Time {
 }
 
 func wrongClock(w *world) {
-	c := w.ordinary(checklist)
+	c := w.ordinary(defaults)
 	clock := new(driftingClock)
 	c.launch("d", func(cfg *gossip.Config) { nodehook.SetClock(cfg, clock) })
 	c.serve("d", usualPause)
@@ -406,7 +534,7 @@ func wrongClock(w *world) {
 }
 
 func fullSpace(w *world) {
-	c := w.ordinary(checklist)
+	c := w.single(defaults)
 	var settings model.Map[string]
 	w.must(c.process("a").node.AttachWith("settings", &settings, gossip.SpaceConfig{MaxKeys: 1}))
 	w.must(settings.Set(w.ctx, "old", "value"))
@@ -424,7 +552,7 @@ func fullSpace(w *world) {
 // Each incarnation of a node writes a key that nothing overwrites.
 func manyIncarnations(w *world) {
 	const limit = 20
-	cfg := checklist
+	cfg := defaults
 	nodehook.LimitsOf(&cfg).MaxReplicas = limit
 	c := w.ordinary(cfg)
 	time.Sleep(brief)
@@ -447,7 +575,7 @@ func manyIncarnations(w *world) {
 }
 
 func lostDirectory(w *world) {
-	c := w.ordinary(checklist)
+	c := w.ordinary(defaults)
 	time.Sleep(brief)
 
 	w.breakNow()
@@ -464,7 +592,7 @@ func lostDirectory(w *world) {
 
 // A new node attaches its spaces before it is synced, so Attach cannot tell that a type is wrong.
 func wrongType(w *world) {
-	c := w.ordinary(checklist)
+	c := w.ordinary(defaults)
 	var colors model.Map[string]
 	w.must(c.process("a").node.Attach("colors", &colors))
 	w.must(colors.Set(w.ctx, "sky", "blue"))
@@ -492,8 +620,29 @@ func wrongType(w *world) {
 	}
 }
 
+// The device comes and goes between two scrapes.
+func wrongTypeOnDevice(w *world) {
+	c := w.single(defaults)
+	server := c.process("a")
+	var colors model.Map[string]
+	w.must(server.node.Attach("colors", &colors))
+	w.must(colors.Set(w.ctx, "sky", "blue"))
+	time.Sleep(brief)
+
+	w.breakNow()
+	device := w.newDevice("device")
+	w.must(device.node.Attach("colors", new(model.Counter)))
+	w.must(device.visit(w.ctx, server))
+	time.Sleep(brief)
+
+	w.diagnose()
+	w.logged("a", "model type conflict")
+	device.cluster.crash("device")
+	time.Sleep(15 * time.Minute)
+}
+
 func wrongTypeInGroup(w *world) {
-	c := w.ordinary(checklist)
+	c := w.ordinary(defaults)
 	right, wrong := c.process("a").joinGroup("orders"), c.process("b").joinGroup("orders")
 	time.Sleep(brief)
 
@@ -509,9 +658,9 @@ func wrongTypeInGroup(w *world) {
 
 // Two devices with one name start in the same millisecond, like clones of a running machine.
 func clonedDevice(w *world) {
-	c := w.ordinary(servesDevices)
-	original := w.memnetCluster("", gossip.Config{}).launch("device")
-	clone := w.memnetCluster("", gossip.Config{}).launch("device")
+	c := w.single(defaults)
+	original := w.memnetCluster("", defaults).launch("device")
+	clone := w.memnetCluster("", defaults).launch("device")
 	w.addTarget(c.job, "clone", clone) // either end of a stream may be the one to see both versions
 	time.Sleep(brief)
 
@@ -530,7 +679,7 @@ func clonedDevice(w *world) {
 }
 
 func lostGroupDirectory(w *world) {
-	c := w.ordinary(checklist)
+	c := w.ordinary(defaults)
 	l := w.newLedger()
 	a, b := c.process("a").joinGroup("orders"), c.process("b").joinGroup("orders")
 	l.copies["a"], l.copies["b"] = &a.data, &b.data
@@ -554,7 +703,7 @@ func lostGroupDirectory(w *world) {
 
 // The only holder of a group is replaced under a new name, but its disk still exists.
 func holderDown(w *world) {
-	c := w.ordinary(checklist)
+	c := w.ordinary(defaults)
 	l := w.newLedger()
 	holder := c.process("c").joinGroup("routes")
 	time.Sleep(warmUp)
@@ -572,12 +721,14 @@ func holderDown(w *world) {
 	time.Sleep(brief)
 }
 
-// One of the two copies of a group is lost with its machine.
+// One of the two copies of a group is lost with its machine. The long RemoveAfter of another group
+// must not hide that.
 func lostGroupCopy(w *world) {
-	c := w.ordinary(checklist)
+	c := w.ordinary(defaults)
 	l := w.newLedger()
 	survivor := c.process("a").joinGroup("orders")
 	c.process("c").joinGroup("orders")
+	c.process("a").joinGroupWith("archive", gossip.Config{RemoveAfter: week})
 	l.copies["a"] = &survivor.data
 	survivor.serve(w, l)
 	time.Sleep(warmUp)
@@ -596,7 +747,7 @@ func lostGroupCopy(w *world) {
 
 // The replacement of a lost node does not open a store.
 func lostBlobStore(w *world) {
-	c := w.ordinary(checklist)
+	c := w.ordinary(defaults)
 	store := c.process("a").openBlobs()
 	c.process("c").openBlobs()
 	time.Sleep(time.Minute)
@@ -687,5 +838,31 @@ func unreadableFile(w *world) {
 	w.diagnose()
 	w.logged("b", "cannot reload")
 	c.issue(ca, "b", 20*time.Hour)
+	time.Sleep(brief)
+}
+
+// Like kv, the program denies all requests soon after it fails to read its access file.
+func unreadableAccessFile(w *world) {
+	c := w.memnetCluster("app", defaults)
+	path := filepath.Join(c.dir, "access")
+	w.must(os.WriteFile(path, nil, 0o600))
+	reload := func() error {
+		_, err := os.ReadFile(path)
+		return err
+	}
+	p := c.launch("a", func(cfg *gossip.Config) { cfg.Reload = map[string]func() error{"access": reload} })
+	c.serve("a", usualPause)
+	time.Sleep(brief)
+
+	w.breakNow()
+	w.must(os.Remove(path))
+	time.Sleep(time.Minute)
+	w.addTarget(c.job, "a", &process{node: p.node}) // without a registry, its scrapes fail
+	time.Sleep(recovery)
+
+	w.diagnose()
+	w.logged("a", "cannot reload")
+	w.must(os.WriteFile(path, nil, 0o600))
+	w.addTarget(c.job, "a", p)
 	time.Sleep(brief)
 }

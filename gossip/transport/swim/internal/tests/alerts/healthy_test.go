@@ -26,6 +26,12 @@ var healthy = []scenario{
 	{name: "blobs", play: blobsWithRestart},
 	{name: "followers", play: followers},
 	{name: "sessions", play: sessionsWithOfflineDevice},
+	{name: "long RemoveAfter", play: longRemoveAfter},
+}
+
+// slowHealthy lists the deployments that run only with -full.
+var slowHealthy = []scenario{
+	{name: "large cluster", play: largeCluster},
 }
 
 const (
@@ -38,6 +44,13 @@ const (
 // ordinary starts the nodes a, b, and c on a memnet, of which a writes.
 func (w *world) ordinary(cfg gossip.Config) *cluster {
 	c := w.memnetCluster("app", cfg, "a", "b", "c")
+	c.serve("a", usualPause)
+	return c
+}
+
+// single is like ordinary, but starts only the node a, which is cheaper to run.
+func (w *world) single(cfg gossip.Config) *cluster {
+	c := w.memnetCluster("app", cfg, "a")
 	c.serve("a", usualPause)
 	return c
 }
@@ -55,7 +68,7 @@ func checklistWithRollout(w *world) {
 
 // The cluster grows from three nodes to six, and shrinks again. Then a pod is killed and replaced.
 func autoscaler(w *world) {
-	c := w.ordinary(autoscaled)
+	c := w.ordinary(defaults)
 	c.start("d", "e", "f")
 	time.Sleep(warmUp)
 
@@ -69,7 +82,7 @@ func autoscaler(w *world) {
 }
 
 func canary(w *world) {
-	c := w.ordinary(checklist)
+	c := w.ordinary(defaults)
 	time.Sleep(warmUp)
 
 	c.start("canary")
@@ -79,7 +92,7 @@ func canary(w *world) {
 }
 
 func zones(w *world) {
-	cfg := checklist
+	cfg := defaults
 	cfg.MaxLag = 2 * time.Second
 	c := w.memnetCluster("app", cfg)
 	east, west := []string{"east-1", "east-2"}, []string{"west-1", "west-2"}
@@ -101,16 +114,46 @@ func zones(w *world) {
 	time.Sleep(warmUp)
 }
 
-// A member closes its copy of a stored group for less than RemoveAfter, so the others keep their
-// tombstones for it.
+// A large cluster postpones the collection of what ended processes leave behind. Nothing else is
+// deleted, which would end that wait.
+func largeCluster(w *world) {
+	c := w.memnetCluster("app", gossip.Config{Tags: map[string]string{"role": "web"}})
+	for i := range 40 {
+		c.start(fmt.Sprint("node-", i))
+	}
+	p := c.process("node-0")
+	w.must(c.data.change(w.ctx, p.node, &p.data, c.data.newKey(), true))
+	time.Sleep(brief)
+
+	c.restart("node-1")
+	c.leave("node-2")
+	c.start("node-40")
+	time.Sleep(recovery)
+}
+
+// A server keeps all tombstones for a device, for longer than the rules otherwise allow.
+func longRemoveAfter(w *world) {
+	c := w.single(gossip.Config{RemoveAfter: 75 * time.Minute})
+	c.newClient("lost-device", "a")
+	time.Sleep(100 * time.Minute)
+}
+
+// A member closes its copies of two stored groups. The others keep a reserve for it in one group,
+// and all their tombstones in the other, which has a long RemoveAfter.
 func groupsWithLongAbsence(w *world) {
-	c := w.ordinary(servesDevices)
+	c := w.ordinary(defaults)
 	l := w.newLedger()
 	a, b, away := c.process("a").joinGroup("orders"), c.process("b").joinGroup("orders"), c.process("c").joinGroup("orders")
 	a.serve(w, l)
+	patient := gossip.Config{RemoveAfter: week}
+	archive := c.process("a").joinGroupWith("archive", patient)
+	c.process("b").joinGroupWith("archive", patient)
+	awayArchive := c.process("c").joinGroupWith("archive", patient)
 	time.Sleep(5 * time.Minute)
 
 	w.must(away.group.Close())
+	w.must(awayArchive.group.Close())
+	w.must(archive.data.Delete(w.ctx, l.newKey()))
 	time.Sleep(85 * time.Minute)
 
 	back := c.process("c").joinGroup("orders")
@@ -119,7 +162,7 @@ func groupsWithLongAbsence(w *world) {
 }
 
 func blobsWithRestart(w *world) {
-	c := w.ordinary(checklist)
+	c := w.ordinary(defaults)
 	store := c.process("a").openBlobs()
 	c.process("b").openBlobs()
 	c.process("c").openBlobs()
@@ -135,7 +178,7 @@ func blobsWithRestart(w *world) {
 // busyUpstream starts a cluster that deletes keys too often for the members of a following cluster
 // to report the same versions. The keys are large, so that tombstones soon outweigh the live data.
 func (w *world) busyUpstream() *process {
-	c := w.memnetCluster("upstream", checklist, "a", "b", "c")
+	c := w.memnetCluster("upstream", defaults, "a", "b", "c")
 	c.serve("b", usualPause)
 	writer := c.process("b")
 	padding := strings.Repeat("k", 8000)
@@ -144,7 +187,7 @@ func (w *world) busyUpstream() *process {
 }
 
 func followers(w *world) {
-	replicas := w.memnetCluster("replicas", checklist, "f", "g", "h")
+	replicas := w.memnetCluster("replicas", defaults, "f", "g", "h")
 	replicas.follow(w.busyUpstream(), "f", "g", "h")
 	time.Sleep(15 * time.Minute)
 
@@ -156,12 +199,8 @@ func followers(w *world) {
 }
 
 // Five devices write while they are offline, and sync every 15 minutes. Another never returns.
-// RemoveAfter is short enough for the tombstones to reach the end of their wait.
 func pollingDevices(w *world) {
-	cfg := servesDevices
-	cfg.RemoveAfter = time.Hour
-	cfg.ExcludeAfter = time.Hour
-	c := w.ordinary(cfg)
+	c := w.ordinary(defaults)
 	c.newClient("lost-device", "a")
 	for i := range 5 {
 		name := fmt.Sprint("device-", i)
@@ -179,12 +218,12 @@ func pollingDevices(w *world) {
 }
 
 func offlineDevice(w *world) {
-	c := w.memnetCluster("app", servesDevices, "a", "b", "c")
+	c := w.memnetCluster("app", defaults, "a", "b", "c")
 	c.serve("a", time.Hour)
 	device := c.newClient("device", "a")
 	c.overrule(device, "b")
 	device.cluster.crash("device") // it is switched off
-	time.Sleep(fixture.Size(3*time.Hour, 3*24*time.Hour))
+	time.Sleep(fixture.Size(2*time.Hour, 3*24*time.Hour))
 
 	device.cluster.start("device")
 	w.must(device.cluster.process("device").visit(w.ctx, c.process("c")))
@@ -193,10 +232,10 @@ func offlineDevice(w *world) {
 
 // The offline device also delays collection for the other devices, and in a following cluster.
 func sessionsWithOfflineDevice(w *world) {
-	c := w.ordinary(servesDevices)
+	c := w.ordinary(defaults)
 	device := c.newClient("device", "a")
 	c.overrule(device, "b")
-	w.memnetCluster("replicas", servesDevices, "f", "g").follow(c.process("a"), "f", "g")
+	w.memnetCluster("replicas", defaults, "f", "g").follow(c.process("a"), "f", "g")
 
 	polling, connected := c.newClient("polling", "b"), c.newClient("connected", "c")
 	w.every(200*time.Second, func(ctx context.Context) { polling.visit(ctx, c.process("b")) })

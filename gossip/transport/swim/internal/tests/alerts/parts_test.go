@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -24,6 +25,12 @@ func (p *process) groupDir() string { return p.cfg.Dir + "-groups" }
 
 // joinGroup opens the node's host if necessary, and joins a stored group.
 func (p *process) joinGroup(name string) *groupCopy {
+	p.cluster.world.t.Helper()
+	return p.joinGroupWith(name, defaults)
+}
+
+// joinGroupWith is like joinGroup, but with settings for the group's node.
+func (p *process) joinGroupWith(name string, cfg gossip.Config) *groupCopy {
 	w := p.cluster.world
 	w.t.Helper()
 	g := &groupCopy{host: group.HostOf(p.node)}
@@ -33,7 +40,7 @@ func (p *process) joinGroup(name string) *groupCopy {
 		w.must(err)
 	}
 
-	g.group, err = g.host.Join(w.ctx, name, group.Config{Stored: true})
+	g.group, err = g.host.Join(w.ctx, name, group.Config{Stored: true, Node: cfg})
 	w.must(err)
 	w.must(g.group.Attach("data", &g.data))
 	return g

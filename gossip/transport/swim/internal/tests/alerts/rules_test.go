@@ -19,8 +19,11 @@ import (
 type ruleFile struct {
 	path    string
 	alerts  []string
+	sides   []side
 	metrics map[string]bool // the metrics that the file mentions
 }
+
+var nameAndExpr = regexp.MustCompile(`(?s)^(\w+).*?\n +expr: (?:>-)?(.*?)\n +(?:for|labels|annotations):`)
 
 func readRules(t *testing.T) *ruleFile {
 	t.Helper()
@@ -30,8 +33,13 @@ func readRules(t *testing.T) *ruleFile {
 	fixture.Must(t, err)
 
 	f := &ruleFile{path: path, metrics: map[string]bool{}}
-	for _, match := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(string(text), -1) {
+	for _, rule := range strings.Split(string(text), "- alert: ")[1:] {
+		match := nameAndExpr.FindStringSubmatch(rule)
+		if match == nil {
+			t.Fatalf("cannot find the expression of the alert %s", rule)
+		}
 		f.alerts = append(f.alerts, match[1])
+		f.sides = append(f.sides, findSides(match[1], match[2])...)
 	}
 	for _, name := range regexp.MustCompile(`scuttlebutt_[a-z_]+`).FindAllString(string(text), -1) {
 		f.metrics[strings.TrimSuffix(name, "_bucket")] = true

@@ -27,7 +27,7 @@ func stream(ctx context.Context, a *process, ofA gossip.SyncConfig, b *process, 
 
 // newDevice starts a node with the default settings, which Prometheus does not scrape.
 func (w *world) newDevice(name string) *process {
-	return w.memnetCluster("", gossip.Config{}, name).process(name)
+	return w.memnetCluster("", defaults, name).process(name)
 }
 
 // visit syncs a device with a server once.
