@@ -110,6 +110,7 @@ func (c *Core) FinishExpiry() { c.ExpireThrough(0) }
 // which is a result of [Core.Overdue].
 func (c *Core) ExpireThrough(through clock.Timestamp) {
 	for c.expireInTurn(through) {
+		Yield() // not after the last step, or the next split could begin before the caller reads
 	}
 }
 
@@ -118,7 +119,6 @@ func (c *Core) ExpireThrough(through clock.Timestamp) {
 func (c *Core) expireInTurn(through clock.Timestamp) (more bool) {
 	c.finishing.Lock()
 	defer c.finishing.Unlock()
-	defer Yield()
 
 	c.LockOrder()
 	defer c.UnlockOrder()
