@@ -4,7 +4,6 @@ package upgrade
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -13,17 +12,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
-
-// unusedAddr returns an address that refuses connections until a daemon binds it.
-func unusedAddr(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", proctest.LoopbackHost()+":0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
 
 // A new cluster starts without an operator, whichever release its first seed has.
 func TestMixedFirstBoot(t *testing.T) {
@@ -42,14 +30,14 @@ func TestMixedFirstBoot(t *testing.T) {
 func bootTogether(t *testing.T, releases []release, onDisk bool) {
 	var seeds []string
 	for range releases {
-		seeds = append(seeds, unusedAddr(t))
+		seeds = append(seeds, proctest.UnusedAddr(t))
 	}
 
 	w := &writer{want: map[string]string{}}
 	for i, r := range releases {
 		d := newDaemon(t, fmt.Sprint("n", i))
 		d.gossip = seeds[i]
-		d.http = unusedAddr(t)
+		d.http = proctest.UnusedAddr(t)
 		if onDisk {
 			d.flags = []string{"-data", t.TempDir()}
 		}
@@ -87,7 +75,7 @@ func TestDirectoryMarkedAsNew(t *testing.T) {
 		d.Stop(syscall.SIGKILL)
 	}
 
-	d.start(current, []string{unusedAddr(t)})
+	d.start(current, []string{proctest.UnusedAddr(t)})
 	putAndStop("waiting")
 	if _, err := os.Stat(filepath.Join(dir, "new")); err != nil {
 		t.Fatalf("the directory has no marker: %v", err)

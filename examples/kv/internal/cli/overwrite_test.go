@@ -3,7 +3,6 @@ package cli
 import (
 	"errors"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -37,17 +36,6 @@ func refusingAddr(t *testing.T) string {
 	return kvtest.Dial(t, kvtest.Listen(t).Addr().String()).LocalAddr().String()
 }
 
-// unusedAddr returns an address that a node can bind.
-func unusedAddr(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", proctest.LoopbackHost()+":0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
-
 func mustRun(t *testing.T, url, command string, args ...string) {
 	t.Helper()
 	if _, stderr, code := runCommand(t, append([]string{command, "-http", url}, args...)...); code != 0 {
@@ -62,7 +50,7 @@ func TestFileWithKeysIsKept(t *testing.T) {
 	full := serve(t)
 	mustRun(t, full, "put", "saved", "v")
 	stranded := func(t *testing.T) string {
-		self := unusedAddr(t) // only the first seed founds a cluster alone
+		self := proctest.UnusedAddr(t) // only the first seed founds a cluster alone
 		_, url := serveNode(t, gossip.Config{Name: "a", Bind: self, Join: []string{self, refusingAddr(t)}})
 		return url
 	}
