@@ -7,6 +7,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/core"
 )
 
 // A request names its recipient's incarnation, which the engine learns from that node's messages.
@@ -70,9 +71,6 @@ func (all *incarnationWatches) notify(from clock.Replica) {
 			continue
 		}
 		w.epoch = from.Epoch
-		select {
-		case w.changed <- struct{}{}:
-		default:
-		}
+		core.Signal(w.changed)
 	}
 }
