@@ -217,7 +217,7 @@ func (w *writer) converge(t *testing.T, what string) {
 	gossiptest.Eventually(t, what, func() error {
 		var errs []error
 		for _, d := range w.daemons {
-			errs = append(errs, d.checkKeys(w.want), d.checkSettled())
+			errs = append(errs, d.checkKeys(w.want), d.checkSettled(), d.checkUnderstood())
 		}
 		return errors.Join(errs...)
 	})

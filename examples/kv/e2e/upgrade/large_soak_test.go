@@ -293,10 +293,10 @@ func (c *largeCluster) converge(event string) {
 
 	var errs []error
 	for _, d := range c.serving {
-		errs = append(errs, d.checkKeys(c.want))
+		errs = append(errs, d.checkKeys(c.want), d.checkUnderstood())
 	}
 	if err := errors.Join(errs...); err != nil {
-		c.t.Fatalf("collection after %s changed the keys:\n%v", event, err)
+		c.t.Fatalf("after %s, and the collection that followed:\n%v", event, err)
 	}
 	c.logProgress("all tombstones are collected")
 }
