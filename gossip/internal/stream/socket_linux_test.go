@@ -69,8 +69,8 @@ func dropIncoming(t *testing.T, c *net.TCPConn) {
 		t.Fatal(err)
 	}
 	err = raw.Control(func(fd uintptr) {
-		dropAll := []syscall.SockFilter{{Code: syscall.BPF_RET | syscall.BPF_K}}
-		if err := syscall.AttachLsf(int(fd), dropAll); err != nil { //nolint:staticcheck // its replacement is in another module
+		// No packet has the highest TTL. Unlike a socket filter, this needs no privileges.
+		if err := syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_MINTTL, 255); err != nil {
 			t.Error(err)
 		}
 	})
