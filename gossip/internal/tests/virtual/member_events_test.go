@@ -63,3 +63,28 @@ func TestMemberEventsWakeAfterUndoneChange(t *testing.T) {
 		})
 	}
 }
+
+// Writes of the same metadata are not changes. Otherwise, slow loops that publish their metadata after
+// each event would keep each other busy forever.
+func TestMemberEventsIgnoreUnchangedMetadata(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := gossiptest.Start(t, "a", "b")
+		publish := func() {
+			fixture.Must(t, c.Node("a").SetMetadata(t.Context(), []byte("web")))
+			fixture.Must(t, c.Node("b").SetMetadata(t.Context(), []byte("db")))
+			c.Agree()
+		}
+		publish()
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		events := 0
+		for e := range c.Node("a").MemberEvents(ctx) {
+			events++
+			if events > 2 {
+				t.Fatalf("got another event for %s, whose metadata is still %q", e.Name, e.Metadata)
+			}
+			publish()
+		}
+	})
+}
