@@ -59,6 +59,28 @@ func (m *Counter) read(name string) counterValue {
 	return m.readAt(e, m.expiry.now())
 }
 
+// lapsed implements stateWatcher.lapsed. An add that follows an overdue one starts another tally.
+func (m *Counter) lapsed(change Change) (value int64, exists, ok bool) {
+	e := m.counters.Get(keyOf(change.New))
+	if change.Old != nil || e == nil || !e.hasTTL || e.state == nil {
+		return 0, false, false
+	}
+	now := m.expiry.now()
+	if now == m.expiry.through {
+		return 0, false, false
+	}
+
+	c := *e.state
+	c.recount(now)
+	i := slices.IndexFunc(c.adds, func(t tally) bool { return t.update.Dot == change.New.Dot })
+	hasOverdue := c.visibleAdds < e.state.visibleAdds
+	if !hasOverdue || i < 0 || !isVisible(change.New, now) {
+		return 0, false, false
+	}
+	c.account(c.adds[i], -1)
+	return c.sum.clamp(), c.exists(), true
+}
+
 // readAt is like e.readAt, but takes constant time unless an update is overdue.
 func (m *Counter) readAt(e *counterEntry, now clock.Timestamp) counterValue {
 	if !e.hasTTL || now == m.expiry.through {

@@ -14,6 +14,8 @@ import (
 type expiry struct {
 	through clock.Timestamp // the expiry time in the last call of Expire
 	isUsed  bool            // the model has had an update with a TTL
+	// replacedAt is the result of now when an update with a TTL was last superseded.
+	replacedAt clock.Timestamp
 	// clock is nil if the model is wrapped. Its host then calls Expire before it lets a reader in.
 	clock driver.ExpiryClock
 }
@@ -30,6 +32,20 @@ func (e *expiry) noteApplied(u *Update) {
 	if u.Expires != 0 {
 		e.isUsed = true
 	}
+}
+
+// noteSuperseded must be called for each update that the model supersedes.
+func (e *expiry) noteSuperseded(old *Update) {
+	if old.Expires != 0 {
+		e.replacedAt = e.now()
+	}
+}
+
+// isLateRenewal reports whether c, which a watcher is noting, replaces an overdue value. The host
+// never reports that expiry, but readers may have found the value missing. The timestamp of c.New
+// cannot tell, because a fast clock on any node can put it beyond all TTLs.
+func (e *expiry) isLateRenewal(c Change) bool {
+	return isLive(c.New) && isLive(c.Old) && c.Old.Expired(e.replacedAt)
 }
 
 // now returns the time through which readers must hide updates. The caller must hold the lock.

@@ -71,7 +71,7 @@ func TestKeyedQueue(t *testing.T) {
 
 // A Map's watcher allocates nothing if its loop keeps up.
 func TestMapWatcherReusesEntries(t *testing.T) {
-	w := &mapWatcher{hash: collidingHash}
+	w := &mapWatcher{hash: collidingHash, expiry: new(expiry)}
 	updates := make([]Update, 500)
 	for i := range updates {
 		updates[i].Key = []byte(strconv.Itoa(i))

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -343,13 +344,16 @@ func TestPresenceMapWatchSparesLaterEntries(t *testing.T) {
 	}
 }
 
-// A value that is renewed too late was missing in between, even if the host has not expired it.
+// A value that is renewed too late was missing in between, even if the host has not expired it. The
+// timestamps don't matter, because a fast clock can have advanced them.
 func TestWatchReportsLateRenewal(t *testing.T) {
 	t.Parallel()
 	var m model.Map[string]
-	h := testhost.Attach(&m)
+	h := &lateHost{Host: testhost.New(&m)}
+	must(t, m.Bind(h))
 	renew := func(version clock.Version, at clock.Timestamp) {
-		u := update("b", version, at, "k", "v")
+		h.overdue = at
+		u := update("b", version, at+1000, "k", "v")
 		u.Expires = at + 10
 		h.Receive(u)
 	}
@@ -367,6 +371,63 @@ func TestWatchReportsLateRenewal(t *testing.T) {
 	}
 	if want := []string{"k: → v", "k: v → v", "k: v →,", "k: → v"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestSetWatchReportsLateRenewal(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		expires []clock.Timestamp // of concurrent adds
+		want    []bool            // whether each change is a delete
+	}{
+		"in time":     {[]clock.Timestamp{30}, nil},
+		"late":        {[]clock.Timestamp{10}, []bool{true, false}},
+		"all late":    {[]clock.Timestamp{10, 11}, []bool{true, false}},
+		"one in time": {[]clock.Timestamp{10, 30}, nil},
+		"one lasting": {[]clock.Timestamp{10, 0}, nil},
+	} {
+		var m model.Set[string]
+		h := &lateHost{Host: testhost.New(&m)}
+		must(t, m.Bind(h))
+		for i, expires := range tt.expires {
+			var other model.Set[string]
+			o := testhost.Attach(&other)
+			o.Replica.Node = fmt.Sprint("peer", i)
+			must(t, other.Add(ctx, "s", "e"))
+			o.Log[0].Expires = expires
+			h.Receive(o.Log[0])
+		}
+		h.OnWatch = func() {
+			h.overdue = 20
+			must(t, m.Add(ctx, "s", "e"))
+		}
+
+		var got []bool
+		for c := range m.Watch(t.Context(), model.WatchConfig{}) {
+			got = append(got, c.Deleted)
+		}
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("%s: the changes have Deleted = %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+func TestCounterWatchReportsLateRenewal(t *testing.T) {
+	t.Parallel()
+	var m model.Counter
+	h := &lateHost{Host: testhost.New(&m)}
+	must(t, m.Bind(h), m.AddTTL(ctx, "k", 5, time.Second))
+	h.OnWatch = func() {
+		h.overdue = h.Log[0].Expires
+		must(t, m.AddTTL(ctx, "k", 5, time.Hour))
+	}
+
+	var got []int64
+	for c := range m.Watch(t.Context(), model.WatchConfig{}) {
+		got = append(got, c.Value)
+	}
+	if want := []int64{0, 5}; !slices.Equal(got, want) {
+		t.Errorf("got the values %v, want %v", got, want)
 	}
 }
 
