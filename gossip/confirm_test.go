@@ -16,6 +16,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -52,6 +53,61 @@ func TestConfirmNamesFailedMembers(t *testing.T) {
 		fixture.Must(t, a.Close())
 		if got := strings.Count(log.String(), `gone for good" node=a peers=[crashed]`); got != 1 {
 			t.Errorf("got %d warnings in 50 seconds, want 1:\n%s", got, &log)
+		}
+	})
+}
+
+// wrongSeed is a transport whose only seed refuses connections.
+type wrongSeed struct{ *memnet.Endpoint }
+
+func (wrongSeed) FailedSeeds() []transport.SeedFailure {
+	return []transport.SeedFailure{{Seed: "typo:7946", Cause: "connection refused"}}
+}
+
+// To a node that restarts with wrong seeds, the running members look failed.
+func TestConfirmNamesFailedSeeds(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := gossiptest.Start(t, "b", "c")
+		cfg := gossip.Config{Name: "a", Dir: t.TempDir()}
+		a := c.JoinWith(cfg)
+		c.Agree()
+		fixture.Must(t, a.Leave(t.Context()))
+
+		endpoint, err := memnet.New(memnet.Config{}).Join("a")
+		fixture.Must(t, err)
+		cfg.Transport = wrongSeed{endpoint}
+		a, err = gossip.Start(t.Context(), cfg)
+		fixture.Must(t, err)
+		defer a.Close()
+		fixture.Must(t, a.Synced(t.Context()))
+		fixture.Must(t, a.SetMetadata(t.Context(), []byte("1")))
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		want := "check its seeds and network: typo:7946: connection refused"
+		if err := a.Confirm(ctx, gossip.Majority); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("Confirm = %v, want an error with %q", err, want)
+		}
+	})
+}
+
+func TestAwaitNamesWriter(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := gossiptest.Start(t, "reader", "writer")
+		c.Agree()
+		c.Partition([]string{"reader"}, []string{"writer"})
+		stranger := gossiptest.Start(t, "stranger").Node("stranger")
+
+		for name, n := range map[string]*gossip.Node{"writer": c.Node("writer"), "an unknown node": stranger} {
+			fixture.Must(t, n.SetMetadata(t.Context(), []byte("1")))
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			err := c.Node("reader").Await(ctx, n.Token())
+			cancel()
+
+			want := "it was made on " + name + ";"
+			if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), want) {
+				t.Errorf("Await = %v, want a timeout with %q", err, want)
+			}
 		}
 	})
 }
