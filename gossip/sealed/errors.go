@@ -27,7 +27,7 @@ func hide(cause error) error {
 
 // hideDefault is like hide for an error of the default codec, which may have a form without data.
 func hideDefault(cause error) error {
-	safe, ok := cause.(interface{ Redacted() string }) //nolint:errorlint // a wrapped one is a user's
+	safe, ok := cause.(interface{ Redacted() string }) // a wrapped one is a user's
 	if !ok {
 		return hide(cause)
 	}
