@@ -11,12 +11,12 @@ func (h *host) DeferExpiry() driver.ExpiryClock {
 	return expiryClock{h}
 }
 
-// mustExpire reports whether the node has to expire values before the model is read. Either lock is
-// held.
+// mustExpire reports whether the node has to expire values before the model is read. The caller
+// holds Mu or the ordering lock.
 func (h *host) mustExpire() bool { return !h.defersExpiry && h.hasOverdue() }
 
 // hasOverdue reports whether the model may have a value whose TTL has ended, and for which the
-// engine has yet to call Expire. Either lock is held.
+// engine has yet to call Expire. The caller holds Mu or the ordering lock.
 func (h *host) hasOverdue() bool {
 	if h.nextExpiry == nil {
 		return false

@@ -7,8 +7,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/flowcontrol"
 )
 
-// RateStatus has the fields of [flowcontrol.Rates]. Unlike that type, it can be encoded as JSON even
-// if a rate is infinite.
+// RateStatus has the fields of [flowcontrol.Rates]. Unlike that type, it can be encoded as JSON
+// even if a rate is infinite.
 type RateStatus flowcontrol.Rates
 
 // MarshalJSON encodes the rates as an object keyed by field name. An infinite or NaN rate is
@@ -23,8 +23,8 @@ func (r RateStatus) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct{ Desired, Maximum, Capacity *float64 }{finite(r.Desired), finite(r.Maximum), finite(r.Capacity)})
 }
 
-// UnmarshalJSON decodes the result of [RateStatus.MarshalJSON]. A null rate becomes positive infinity,
-// which means unlimited. A rate that data omits is unchanged.
+// UnmarshalJSON decodes the result of [RateStatus.MarshalJSON]. A null rate becomes positive
+// infinity, which means unlimited. A rate that data omits is unchanged.
 func (r *RateStatus) UnmarshalJSON(data []byte) error {
 	loaded := *r
 	fields := struct{ Desired, Maximum, Capacity *float64 }{&loaded.Desired, &loaded.Maximum, &loaded.Capacity}

@@ -132,8 +132,9 @@ func (e *counterEntry) load(scratch *counterState) *counterState {
 	return c
 }
 
-// loadCurrent returns the state of the named counter for a write to read, and the time through which
-// its adds have expired. The state is valid until the next load, so the caller needs exclusive access.
+// loadCurrent returns the state of the named counter for a write to read, and the time through
+// which its adds have expired. The state is valid until the next load, so the caller needs
+// exclusive access.
 func (m *Counter) loadCurrent(name string) (c counterState, now clock.Timestamp) {
 	c = *m.counters.Get(name).load(&m.scratch)
 	now = m.expiry.through

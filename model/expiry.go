@@ -9,8 +9,8 @@ import (
 //
 // The host calls Expire in order of time, and may be late. The model's counts and indexes follow
 // those calls. An update is overdue between the end of its TTL and its call. Readers skip overdue
-// updates, so that they need not wait for the host to work through a mass expiry. Only a reader that
-// needs a count waits.
+// updates, so that they need not wait for the host to work through a mass expiry. Only a reader
+// that needs a count waits.
 type expiry struct {
 	through clock.Timestamp // the expiry time in the last call of Expire
 	isUsed  bool            // the model has had an update with a TTL
@@ -56,7 +56,7 @@ func (e *expiry) now() clock.Timestamp {
 	return max(e.through, e.clock.Overdue())
 }
 
-// lockSettled is like h.RLock, but first has the host expire the overdue updates, so that the
+// lockSettled is like h.RLock, but first makes the host expire the overdue updates, so that the
 // model's counts are right.
 func (e *expiry) lockSettled(h Host) (reader int) {
 	reader = h.RLock()

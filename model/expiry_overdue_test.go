@@ -22,7 +22,8 @@ func (h *lateHost) DeferExpiry() driver.ExpiryClock { return h }
 func (h *lateHost) Overdue() clock.Timestamp        { return h.overdue }
 func (h *lateHost) ExpireOverdue()                  { h.Expire(math.MaxInt32) }
 
-// A snapshot restores the counters that the host expires while it is open, but not their overdue adds.
+// A snapshot restores the counters that the host expires while it is open, but not their overdue
+// adds.
 func TestCounterSnapshotOmitsOverdueAdds(t *testing.T) {
 	t.Parallel()
 	const lasting = 1100 // too many for one step

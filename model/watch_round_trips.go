@@ -9,8 +9,9 @@ import "sync/atomic"
 // That is free for a key that exists, because a watch may hold an entry for each of those anyway.
 // But any number of keys can come and go while a loop is stalled, so transientKeys selects them.
 
-// maxTransientKeys is the number of keys that come and go for which each batch has room. The loop
-// receives them after the omitted ones have gone too, so it can then read the current data.
+// maxTransientKeys is the number of keys that come and go for which each batch has room. By the
+// time the loop receives them, the omitted keys have gone too, so a loop that rereads the data ends
+// up current.
 const maxTransientKeys = 32
 
 // smallBatch is the number of pending changes below which a watch keeps a skipped state of every
@@ -22,8 +23,8 @@ type transientKeys struct {
 	admitted int // in the pending batch
 
 	// The hashes of the keys that the last two batches reported as deleted. A loop that reads each
-	// reported key may have found one of them back. It takes two batches, because a reader can see a
-	// write before the watch does.
+	// reported key may have seen one of them recreated. Two batches are needed, because a reader
+	// can see a write before the watch does.
 	deleted atomic.Pointer[hashSet] // the loop sets it while Note may run; never modified afterward
 	earlier *hashSet
 }
@@ -58,14 +59,15 @@ func (t *transientKeys) admit(hash uint32, canDecode func() bool) bool {
 
 	// The last place is for a key that is certain to wake the loop.
 	isLast := t.admitted == maxTransientKeys-1
-	if t.admitted == maxTransientKeys || isLast && !canDecode() {
+	if t.admitted == maxTransientKeys || (isLast && !canDecode()) {
 		return false
 	}
 	t.admitted++
 	return true
 }
 
-// noteDeletes records the deletes of a batch, if it has any. The loop calls it before it reports them.
+// noteDeletes records the deletes of a batch, if it has any. The loop calls it before it reports
+// them.
 func (t *transientKeys) noteDeletes(deleted *hashSet) {
 	if deleted != nil {
 		t.deleted.Store(deleted)

@@ -20,8 +20,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// The rest of this file has the manual's recipes, so that other tests can run them. The manual shows
-// those listed here, and links to the others.
+// The rest of this file has the manual's recipes, so that other tests can run them. The manual
+// shows those listed here, and links to the others.
 func TestRecipesMatchManual(t *testing.T) {
 	source, err := os.ReadFile("recipes_test.go")
 	must(t, err)

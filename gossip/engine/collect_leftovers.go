@@ -10,18 +10,20 @@ import (
 
 // A process that has ended leaves its vector entry and the tombstones of its tags behind. These
 // leftovers take little memory, but a collection costs each node traffic in proportion to the size
-// of the cluster. So a large cluster lets them accumulate, and one collection covers a whole deploy.
+// of the cluster. So a large cluster lets them accumulate, and one collection covers a whole
+// deploy.
 
 const (
 	// Leftovers wait for one Config.ReportInterval per membersPerWait members, up to maxWaits.
 	membersPerWait = 4
 	maxWaits       = 60
 
-	// maxLeftoversPerMember ends the wait early, because no process may live as long as it lasts.
+	// More leftovers than this end the wait early. Each process times the wait for itself, so
+	// short-lived processes might never finish it.
 	maxLeftoversPerMember = 2
 )
 
-// leftovers is the state of the wait.
+// leftovers tracks how long the collection of leftovers has been postponed.
 type leftovers struct {
 	since        time.Time // when this node found the leftovers that it has, or zero
 	arePostponed bool      // this node neither asks for reports nor prunes because of them

@@ -281,8 +281,8 @@ func TestWhoGetsShortReports(t *testing.T) {
 	}
 }
 
-// Receiving a report hurries no rounds, and scheduled partners are seldom neighbors. Each round still
-// passes it on to one more neighbor.
+// Receiving a report hurries no rounds, and scheduled partners are seldom neighbors. Each round
+// still passes it on to one more neighbor.
 func TestEachRoundRelaysReportsToANeighbor(t *testing.T) {
 	t.Parallel()
 	w := newCollectingWorld(t, 40)

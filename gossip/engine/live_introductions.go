@@ -23,8 +23,8 @@ func isIntroduction(b *message.Batch) bool {
 	return b.From == 0 && len(b.Updates) > 0 && !slices.ContainsFunc(b.Updates, isData)
 }
 
-// routeFirstUpdates chooses the links for the updates of r that a live batch has just added after
-// the version had, if r has no broadcast tree yet.
+// routeFirstUpdates chooses the links for the updates that the live batch b has just added to r, if
+// r has no broadcast tree yet. had is the version of r before that batch.
 func (bc *broadcaster) routeFirstUpdates(r *state.Replica, b *message.Batch, had clock.Version) {
 	switch {
 	case had == 0 && isIntroduction(b) && bc.isLinked():

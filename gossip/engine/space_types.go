@@ -12,17 +12,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// A space has the type under which its values were written. While it has none, it has the type that
-// the nodes that were there first have attached. A node rejects a model of another type; see
-// [state.Claim].
+// A space has the type under which its values were written. While it has no values, it has the type
+// that running nodes attached first. A node rejects a model of another type; see [state.Claim].
 //
 // Updates don't name their type, so every node that holds them remembers it and passes it on, with
 // or without a model. A node learns the types from its first ACK, before it may write. The type of
 // a later space travels with its first updates, and a node that has missed it asks in a SYN.
 //
 // A model is never rejected once it has written, or once an established peer has attached the same
-// type. So if two nodes that cannot reach each other write different types, both go on. They report
-// the conflict, and don't repair the space from each other.
+// type. So if two nodes that cannot reach each other write different types, both keep their models.
+// They report the conflict, and don't repair the space from each other.
 
 // maxTypeAnswers is the number of answers after which a node stops asking for the type of a space.
 // A space has none if its models are not [model.Typed].
@@ -41,7 +40,8 @@ func (e *Engine) askForTypes(syn *message.Message, x *exchange) {
 		return
 	}
 
-	// Release 0.13 lists its types only along with a snapshot, which is too costly to keep asking for.
+	// Release 0.13 lists its types only along with a snapshot, which is too costly to keep asking
+	// for.
 	isOld := e.oldPeers[x.peer.name]
 	isNeeded := func(s *state.Space) bool {
 		isUnsure := !s.Claim.IsSure && (s.LiveKeys() > 0 || s.WantedType() != "") && !bookkeeping.IsSpace(s.Name)
@@ -92,10 +92,11 @@ func (e *Engine) answerTypes(ack, syn *message.Message) {
 	}
 }
 
-// typeToSend returns the claim of s as peers get it, and reports whether they need it.
+// typeToSend returns the claim of s in the form that is sent, and reports whether peers need it.
 func (e *Engine) typeToSend(s *state.Space) (message.SpaceType, bool) {
 	t := message.SpaceType{Space: s.Name, Type: s.Claim.Type, Basis: message.TypeReported}
-	// Only a starting node vouches for values that it awaits. Otherwise, two nodes could keep each other waiting.
+	// Only a starting node reports values that it has yet to receive. Otherwise, two nodes could
+	// keep each other waiting.
 	hasValues := s.LiveKeys() > 0 || (s.Claim.IsAwaited && e.initialSync.starting)
 	switch {
 	case t.Type == "" || bookkeeping.IsSpace(s.Name):
@@ -108,7 +109,8 @@ func (e *Engine) typeToSend(s *state.Space) (message.SpaceType, bool) {
 	return t, hasValues || s.HasModel()
 }
 
-// typesOfPeers returns the types that peers have attached to spaces of which this node knows nothing else.
+// typesOfPeers returns the types that peers have attached to spaces of which this node knows
+// nothing else.
 func (e *Engine) typesOfPeers() (all []message.SpaceType) {
 	types := map[string]string{}
 	for _, p := range e.peers.alive {
@@ -163,7 +165,8 @@ func (e *Engine) labelDeltas(now time.Time, out *Output) {
 	}
 }
 
-// learnTypes updates the claims from a message of p. It must run before the message's updates are applied.
+// learnTypes updates the claims from a message of p. It must run before the message's updates are
+// applied.
 func (e *Engine) learnTypes(p *peer, m *message.Message, out *Output) {
 	if len(m.Types)+len(m.Hashes) == 0 || e.peers.followers[p.name] || e.cfg.Silent {
 		return
@@ -205,7 +208,8 @@ func (e *Engine) learnTypes(p *peer, m *message.Message, out *Output) {
 				e.setClaim(s, state.Claim{Type: h.Type, IsSure: true}, out)
 			}
 		case hasModel || hasValues || (s != nil && s.LiveKeys() > 0):
-			// This node does not remember the models of a stream peer, so the claim must outlast the stream.
+			// This node does not remember the models of a stream peer, so the claim must outlast
+			// the stream.
 			learn(message.SpaceType{Space: h.Space, Type: h.Type}, hasValues, hasValues || p.isStreamPeer())
 		}
 	}
@@ -225,7 +229,8 @@ func (e *Engine) learnTypes(p *peer, m *message.Message, out *Output) {
 	}
 }
 
-// mergeClaim returns the claim of s after a peer has sent t. givesWay is the result of [Engine.givesWayTo].
+// mergeClaim returns the claim of s after a peer has sent t. givesWay is the result of
+// [Engine.givesWayTo].
 func mergeClaim(s *state.Space, t message.SpaceType, givesWay bool) state.Claim {
 	own := s.WantedType()
 	switch {
@@ -241,8 +246,8 @@ func mergeClaim(s *state.Space, t message.SpaceType, givesWay bool) state.Claim 
 	return s.Claim
 }
 
-// givesWayTo reports whether this node's model gives way to that of p, in a space whose type is not
-// certain. hasValues reports whether p has values in it.
+// givesWayTo reports whether this node's model is rejected in favor of p's, in a space whose type
+// is not certain. hasValues reports whether p has values in it.
 func (e *Engine) givesWayTo(p *peer, hasValues bool) bool {
 	startedLater := e.state.Self.Epoch > p.epoch
 	if p.isStreamPeer() {
@@ -280,8 +285,8 @@ func (e *Engine) SpaceTypes(withEmpty bool) iter.Seq2[string, string] {
 }
 
 // CheckType returns an error that wraps [ErrModelType] if the model of a space is rejected, because
-// the space has another type. It first reinstates the model if the space has no values any more, and
-// no peer has attached another type. Call it before the model prepares a write.
+// the space has another type. It first reinstates the model if the space has no values any more,
+// and no peer has attached another type. Call it before the model prepares a write.
 func (e *Engine) CheckType(space string) error {
 	s := e.state.LookupSpace(space)
 	if s == nil || s.Rejected == nil {
@@ -295,7 +300,8 @@ func (e *Engine) CheckType(space string) error {
 	return typeError(s)
 }
 
-// typeError returns the error for a write to s if its model is rejected, and otherwise nil. s may be nil.
+// typeError returns the error for a write to s if its model is rejected, and otherwise nil. s may
+// be nil.
 func typeError(s *state.Space) error {
 	if s == nil || s.Rejected == nil {
 		return nil
@@ -304,7 +310,7 @@ func typeError(s *state.Space) error {
 		ErrModelType, s.Name, s.Claim.Type, s.WantedType())
 }
 
-// compareWithPeers returns a peer that has attached another type than t to a space for which this
+// compareWithPeers returns a peer that has attached a type other than t to a space for which this
 // node has no model, or nil. It also reports whether a peer has attached t.
 func (e *Engine) compareWithPeers(space, t string) (rival *peer, isShared bool) {
 	for _, p := range e.peers.all {

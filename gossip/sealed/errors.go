@@ -25,9 +25,10 @@ func hide(cause error) error {
 	return &codecError{fmt.Sprintf("the codec returned a %T, whose text is withheld", cause), func() error { return cause }}
 }
 
-// hideDefault is like hide for an error of the default codec, which may have a form without data.
+// hideDefault is like hide, but for an error of the default codec. It keeps the error's redacted
+// message, if there is one.
 func hideDefault(cause error) error {
-	safe, ok := cause.(interface{ Redacted() string }) // a wrapped one is a user's
+	safe, ok := cause.(interface{ Redacted() string }) // a wrapped error comes from the user's code
 	if !ok {
 		return hide(cause)
 	}

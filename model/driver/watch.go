@@ -3,8 +3,8 @@ package driver
 // Watcher buffers and coalesces changes for one watch until the watch's loop is ready for them. The
 // [Host] does the waiting.
 //
-// A program may read the model after each event instead of applying it. So a watcher must still cause
-// an event if a change is undone before the loop has taken it.
+// A program may read the model after each event instead of applying it. So a watcher must still
+// cause an event if a change is undone before the loop has taken it.
 //
 // The host calls one method at a time. Methods must return quickly, because they delay replication.
 type Watcher interface {

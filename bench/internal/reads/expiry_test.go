@@ -25,7 +25,7 @@ type massModels struct {
 	counter  model.Counter
 }
 
-// BenchmarkMassExpiry times calls for live keys while many values expire. Run it with -benchtime 5x.
+// BenchmarkMassExpiry times calls for live keys while many values expire. Use -benchtime=5x.
 func BenchmarkMassExpiry(b *testing.B) {
 	ctx := b.Context()
 	update := func(m *model.Map[string]) error {

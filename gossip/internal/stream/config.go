@@ -123,8 +123,8 @@ type Config struct {
 	MaxPending int
 
 	// Timeout bounds a handshake, the time to read or write each 64 KiB of a message, and how long
-	// a message may stay unanswered before its connection is closed. A kept connection that has been
-	// idle for twice as long is probed. The default is 10 seconds.
+	// a message may stay unanswered before its connection is closed. A kept connection that has
+	// been idle for twice as long is probed. The default is 10 seconds.
 	Timeout time.Duration
 
 	// RetryMin is the backoff after the first failed dial. It doubles with each failure. It also

@@ -25,7 +25,8 @@ func control(c net.Conn, f func(fd uintptr) bool) (ok bool) {
 	return err == nil && ok
 }
 
-// unacknowledged returns the number of bytes written to c that the peer's system has not acknowledged.
+// unacknowledged returns the number of bytes written to c that the peer's system has not
+// acknowledged.
 func unacknowledged(c net.Conn) (n int32, known bool) {
 	known = control(c, func(fd uintptr) bool {
 		_, _, errno := syscall.Syscall(syscall.SYS_IOCTL, fd, syscall.TIOCOUTQ, uintptr(unsafe.Pointer(&n)))

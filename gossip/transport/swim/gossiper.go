@@ -12,8 +12,8 @@ import (
 // gossipFanout is the number of peers that get a packet in each round, as in memberlist.
 const gossipFanout = 3
 
-// gossiper sends memberlist's backlog to random peers. Unlike memberlist's own timer, its timer runs
-// only while there is news, because waking up is most of an idle node's cost.
+// gossiper sends memberlist's backlog to random peers. Unlike memberlist's own timer, its timer
+// runs only while there is news, because waking up is most of an idle node's cost.
 type gossiper struct {
 	backlog    *mlwire.Backlog // set with the list
 	roster     *roster.Roster
@@ -24,8 +24,8 @@ type gossiper struct {
 	news       chan struct{} // capacity 1; see expectNews
 }
 
-// expectNews starts the rounds. memberlist does not report that it has queued news, so each event that
-// can make it do so calls expectNews, either before or after.
+// expectNews starts the rounds. memberlist does not report that it has queued news, so the handler
+// of each event that can cause news calls expectNews, before or after the news is queued.
 func (g *gossiper) expectNews() {
 	select {
 	case g.news <- struct{}{}:

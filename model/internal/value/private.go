@@ -75,7 +75,7 @@ func findPrivateData(v reflect.Value, s *shape) []error {
 // A privateSearch walks the stored parts of one value.
 type privateSearch struct {
 	depth   int
-	isCycle bool // the value is so deep that only a codec of its own can have stored it
+	isCycle bool // the value is nested so deeply that only its own codec can store it
 }
 
 // descend enters a part of the value, and reports whether to examine it. The caller must ascend.

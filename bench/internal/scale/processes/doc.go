@@ -63,15 +63,16 @@
 // # Leftovers
 //
 // A process that ends leaves a vector entry and a tag behind, and a large cluster collects those
-// minutes later. So the windows of tail and rollout are not fixed. They end -window after ten nodes,
-// which call Status twice per second, have no leftovers. The tail's window begins where that of the
-// restarts ends, so their sum is the whole cost. memberlist has nothing to collect: it skips the
-// tail, and its rollout has a fixed window.
+// minutes later. So the windows of tail and rollout are not fixed. Ten nodes call Status twice per
+// second. Once they have no leftovers, the window lasts for another -window. The tail's window
+// begins where that of the restarts ends, so their sum is the whole cost. memberlist has nothing to
+// collect: it skips the tail, and its rollout has a fixed window.
 //
 // These windows differ between systems, and much of them is idle. Compare the excess, which is the
-// cost less that of idling for the same time. It is scaled up from the idle phase, so a longer -rest
-// makes it more exact. "Collected by" counts from the start of the window. The nodes are first asked
-// when they have known each other for -hold, and the fixed part of the window is over.
+// cost minus the cost of idling for the same time. The latter is scaled up from the idle phase, so
+// a longer -rest makes it more exact. "Collected by" counts from the start of the window. The nodes
+// are first asked when they have known each other for -hold, and the fixed part of the window is
+// over.
 //
 // # Steady deletes
 //

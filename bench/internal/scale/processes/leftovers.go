@@ -90,7 +90,7 @@ func (f *fleet) awaitCollection(ctx context.Context, timeout time.Duration) (tim
 	return time.Now(), nil
 }
 
-// excessOver returns the CPU seconds and the bytes of w, less those of idling for as long.
+// excessOver returns the CPU seconds and the bytes of w, minus those of idling for the same time.
 func (w window) excessOver(idle window) (cpu, bytes report.Number) {
 	scale := seconds(w.end.at.Sub(w.begin.at)) / seconds(idle.end.at.Sub(idle.begin.at))
 	cpu = seconds(w.end.cpu-w.begin.cpu) - scale*seconds(idle.end.cpu-idle.begin.cpu)

@@ -9,8 +9,9 @@ import (
 // changeOverhead is the approximate memory of a change in a backlog, apart from its key and values.
 const changeOverhead = 256
 
-// maxUndone is the number of undone changes that a backlog keeps, because the client may have read their
-// keys in between. The events ahead of the backlog wake a client that reads all keys again.
+// maxUndone is the number of undone changes that a backlog keeps, because the client may have read
+// their keys in between. Beyond that number, the changes that are still queued wake a client that
+// rereads all keys.
 const maxUndone = 32
 
 // change is a change to one of the daemon's keys.
@@ -27,8 +28,8 @@ type backlog struct {
 
 func (b *backlog) isEmpty() bool { return b.changes.Len() == 0 }
 
-// push appends c, and removes the previous change to its key. If they cancel out, it keeps both, up to
-// maxUndone times, and then drops both.
+// push appends c, and removes the previous change to its key. If the two cancel out, it keeps both,
+// but once the backlog has had maxUndone such pairs, it drops both.
 func (b *backlog) push(c change, skipUnchanged bool) {
 	if c.StateEnd {
 		b.byKey = nil // the state before the marker must stay complete
@@ -38,7 +39,8 @@ func (b *backlog) push(c change, skipUnchanged bool) {
 	if e := b.byKey[c.Key]; e != nil {
 		previous := e.Value.(change)
 		net := c
-		net.Old, net.Existed = previous.Old, previous.Existed
+		net.Old = previous.Old
+		net.Existed = previous.Existed
 		neverSeen := net.Deleted && !net.Existed
 		cancelsOut := neverSeen || (skipUnchanged && isUnchanged(net))
 		switch {

@@ -117,7 +117,8 @@ func (ls *Links) BorrowTrees(r *Replica, others ...*Replica) {
 // IsSubstitutable reports whether other links can deliver what this one leaves out.
 func (l *Link) IsSubstitutable() bool { return !l.Fixed && !l.Background }
 
-// Narrow makes the substitutable links skip the first updates of r, except those to the given peers.
+// Narrow makes the substitutable links skip the first updates of r, except those to the given
+// peers.
 func (ls *Links) Narrow(r *Replica, peers []string) {
 	for _, l := range ls.sorted {
 		if l.IsSubstitutable() && !slices.Contains(peers, l.Peer) {

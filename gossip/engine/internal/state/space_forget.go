@@ -8,7 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bookkeeping"
 )
 
-// HasModel reports whether the program has attached a model to s, even one that is incomplete or rejected.
+// HasModel reports whether the program has attached a model to s, even one that is incomplete or
+// rejected.
 func (s *Space) HasModel() bool { return s.AnyModel() != nil || s.Rejected != nil }
 
 // IsUnused reports whether s has neither a model nor an update. Tombstones are updates.

@@ -10,9 +10,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A Claim is what a node knows of the type that a space has in the cluster. The node rejects a model
-// of another type, and relays the space instead. Refusing only its writes would not be enough: it
-// would also drop the updates that it takes for superseded, which deletes them on all nodes.
+// A Claim is what a node knows of the type that a space has in the cluster. The node rejects a
+// model of another type, and relays the space instead. Refusing only its writes would not be
+// enough: the model would also drop the updates that it considers superseded, which deletes them on
+// all nodes.
 type Claim = record.Claim
 
 // impliedClaim returns the claim of a stored space that has no record of one.

@@ -10,8 +10,8 @@ import (
 )
 
 // An expiryClock tells readers which values have expired, even if the engine's timer is late or has
-// stopped. It counts on from the engine's last certain time with the monotonic clock, so a jump of
-// the wall clock cannot make it early.
+// stopped. It adds the time elapsed on the monotonic clock to the engine's last certain time, so a
+// jump of the wall clock cannot make it early.
 //
 // Only a holder of Mu for writing changes it. Readers take no lock.
 type expiryClock struct {
@@ -20,7 +20,8 @@ type expiryClock struct {
 	atStart atomic.Int64  // the reading at started, in Unix microseconds; 0 if it is unknown
 }
 
-// The wall clock and the monotonic clock are not read at the same instant, so their difference varies.
+// The wall clock and the monotonic clock are not read at the same instant, so their difference
+// varies.
 const (
 	minClockStep = 100 * time.Microsecond // a smaller step is ignored
 	maxJitter    = clock.Tolerance / 10   // a smaller step back waits until nothing is overdue
@@ -43,7 +44,8 @@ func (c *expiryClock) overdue(elapsed time.Duration) clock.Timestamp {
 
 // call calls f, and keeps c up to date with the engine.
 func (c *expiryClock) call(now time.Time, e *engine.Engine, f Func) (engine.Output, error) {
-	// Look for a step back of the wall clock first, or the values of f would expire with the overdue ones.
+	// First check whether the wall clock was set back, or the values that f writes would expire
+	// with the overdue ones.
 	var expired []model.Change
 	if c.next.Load() != 0 && c.overdue(now.Sub(c.started)) != 0 {
 		c.followTime(now, e, &expired)
@@ -61,8 +63,8 @@ func (c *expiryClock) call(now time.Time, e *engine.Engine, f Func) (engine.Outp
 	return out, err
 }
 
-// followTime sets c to the engine's time, if that is certain. Before c steps back, the engine expires
-// the values that readers have hidden, which would otherwise reappear.
+// followTime sets c to the engine's time, if that is certain. Before c steps back, the engine
+// expires the values that readers have hidden, which would otherwise reappear.
 func (c *expiryClock) followTime(now time.Time, e *engine.Engine, changed *[]model.Change) {
 	through, isCertain := e.ExpiryTime(now)
 	atStart := through.Add(c.started.Sub(now)).UnixMicro()
@@ -102,8 +104,8 @@ func (c *expiryClock) followQueue(e *engine.Engine) {
 // of them, and otherwise 0. It takes no lock.
 func (c *Core) Overdue() clock.Timestamp { return c.expiry.overdue(time.Since(c.expiry.started)) }
 
-// FinishExpiry completes the split expiry in progress, if any, in steps; see [engine.Engine.Expiring].
-// Another may have begun by the time it returns. No lock may be held.
+// FinishExpiry completes the split expiry in progress, if any, in steps; see
+// [engine.Engine.Expiring]. Another may have begun by the time it returns. No lock may be held.
 func (c *Core) FinishExpiry() { c.ExpireThrough(0) }
 
 // ExpireThrough is like [Core.FinishExpiry], but also expires the values that are due at through,
@@ -126,7 +128,8 @@ func (c *Core) expireInTurn(through clock.Timestamp) (more bool) {
 }
 
 // ExpireOrdered does one step of [Core.ExpireThrough], and reports whether more remain. It also
-// works if the core is closed, because the models can still be read then. The ordering lock is held.
+// works if the core is closed, because the models can still be read then. The ordering lock is
+// held.
 func (c *Core) ExpireOrdered(through clock.Timestamp) (more bool) {
 	step := func(_ time.Time, e *engine.Engine) (out engine.Output, _ error) {
 		out, more = e.ExpireThrough(min(through, c.Overdue())) // the clock may have stepped back

@@ -111,8 +111,8 @@ const (
 	readingWrite
 )
 
-// ttlCalls has each call that could see an expired value. Its function reports whether the call gave
-// the result that is right once briefTTL has passed.
+// ttlCalls has each call that could see an expired value. Its function reports whether the call
+// gave the result that is right once briefTTL has passed.
 var ttlCalls = []struct {
 	name    string
 	kind    ttlCallKind
@@ -217,8 +217,8 @@ type steppedClock struct{ ahead atomic.Int64 }
 
 func (c *steppedClock) Shows(now time.Time) time.Time { return now.Add(time.Duration(c.ahead.Load())) }
 
-// startPaused returns data whose brief TTLs have ended while the engine expires nothing, because its
-// wall clock has jumped past all TTLs and no peer has explained that.
+// startPaused returns data whose brief TTLs have ended while the engine expires nothing, because
+// its wall clock has jumped past all TTLs and no peer has explained that.
 func startPaused(t *testing.T, isWrapped bool) *ttlData {
 	var wall steppedClock
 	c := gossiptest.StartWith(t, func(name string) (cfg gossip.Config) {

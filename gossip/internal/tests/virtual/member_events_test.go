@@ -64,8 +64,8 @@ func TestMemberEventsWakeAfterUndoneChange(t *testing.T) {
 	}
 }
 
-// Writes of the same metadata are not changes. Otherwise, slow loops that publish their metadata after
-// each event would keep each other busy forever.
+// Writes of the same metadata are not changes. Otherwise, slow loops that publish their metadata
+// after each event would keep each other busy forever.
 func TestMemberEventsIgnoreUnchangedMetadata(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := gossiptest.Start(t, "a", "b")

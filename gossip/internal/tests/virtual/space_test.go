@@ -208,8 +208,8 @@ func TestDetachConcurrently(t *testing.T) {
 	})
 }
 
-// Attach rejects a model whose type differs from the one that the space's data had on this node, or that
-// it has on a peer.
+// Attach rejects a model whose type differs from the one that the space's data had on this node, or
+// that it has on a peer.
 func TestOtherTypeIsRefused(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})

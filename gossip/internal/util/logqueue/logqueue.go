@@ -34,7 +34,8 @@ type Queue struct {
 	closed   bool
 }
 
-// manyLimiters is the number of limiters from which the idle ones are dropped. A kind may name a space.
+// Once a Queue has manyLimiters limiters, it drops the idle ones. A kind may include the name of a
+// space, so there can be any number of kinds.
 const manyLimiters = 256
 
 // line is a queued record and its handler, which is Queue.next or was derived from it.
