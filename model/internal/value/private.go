@@ -3,19 +3,25 @@ package value
 import (
 	"fmt"
 	"reflect"
+	"slices"
+	"sync"
 )
 
 // Unexported fields are not stored, and usually hold only caches and locks. This file finds the
 // values that keep data there, by two signs:
 //
 //   - A struct has nothing else to store, apart from locks.
-//   - The JSON or gob methods of a type restore a different value if those fields are cleared.
+//   - The JSON, gob, or YAML methods of a type restore a different value if those fields are
+//     cleared.
+//
+// A method without its counterpart is no sign: an encoder may only display a field, and a decoder
+// may only fill a cache.
 //
 // Only the types that can show one of these signs are examined.
 
 func errPrivate(t reflect.Type, f *format) error {
 	return fmt.Errorf(`%v keeps data in unexported fields, which would not be stored; `+
-		`set a Codec that calls encoding/%s, or tag those fields msgpack:"-" if they are caches`, t, f.name)
+		`set a Codec that calls its %s methods, or tag those fields msgpack:"-" if they are caches`, t, f.name)
 }
 
 // isPrivateData reports whether f is an unexported field that may hold data.
@@ -87,9 +93,9 @@ func (p *privateSearch) descend() bool {
 
 func (p *privateSearch) ascend() { p.depth-- }
 
-// find is like findPrivateData. If isUnexported is set, v is an embedded field of an unexported
-// type, which may hold nothing but a cache and its lock.
-func (p *privateSearch) find(v reflect.Value, s *shape, isUnexported bool) (found []error) {
+// find is like findPrivateData. If isMixin is set, v is embedded in a struct that stores other
+// data, so it may hold nothing but a cache and its lock.
+func (p *privateSearch) find(v reflect.Value, s *shape, isMixin bool) (found []error) {
 	defer p.ascend()
 	if !p.descend() || !s.has.suspect {
 		return nil
@@ -98,21 +104,23 @@ func (p *privateSearch) find(v reflect.Value, s *shape, isUnexported bool) (foun
 		if v.IsNil() {
 			return nil
 		}
-		return p.find(v.Elem(), s, isUnexported)
+		return p.find(v.Elem(), s, isMixin)
 	}
 
 	v = addressable(v)
 	whole := s
 	v, s = s.withoutMethods(v)
-	add := func(part reflect.Value, in *shape, isUnexported bool, format string, step any) {
-		for _, err := range p.find(part, in, isUnexported) {
+	add := func(part reflect.Value, in *shape, isMixin bool, format string, step any) {
+		for _, err := range p.find(part, in, isMixin) {
 			found = append(found, withPath(err, format, step))
 		}
 	}
 	switch s.kind {
 	case reflect.Struct:
+		storesData := isMixin || slices.ContainsFunc(s.layout.members, s.storesData)
 		for _, m := range s.layout.members {
-			add(m.of(v), m.shape, !s.typ.Field(m.index).IsExported(), ".%s", m.name)
+			canMixIn := m.embedded && m.shape.typ != reflect.TypeFor[sync.Map]()
+			add(m.of(v), m.shape, canMixIn && storesData, ".%s", m.name)
 		}
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {
@@ -128,12 +136,17 @@ func (p *privateSearch) find(v reflect.Value, s *shape, isUnexported bool) (foun
 	switch {
 	case len(found) > 0:
 		return found
-	case s.layout.hollow && !isUnexported && hasPrivateData(v):
+	case s.layout.hollow && !isMixin && hasPrivateData(v):
 		return []error{errHidden(whole.typ)}
 	case whole.format != nil && whole.has.private && p.formatNeedsPrivateData(v, whole):
 		return []error{errPrivate(whole.typ, whole.format)}
 	}
 	return nil
+}
+
+// storesData reports whether the member m of this struct has data that is stored.
+func (s *shape) storesData(m member) bool {
+	return canHoldData(s.typ.Field(m.index)) && !m.shape.layout.hollow
 }
 
 // withoutMethods returns the addressable v and its shape as they are stored if the marshal methods
@@ -156,14 +169,11 @@ func hasPrivateData(v reflect.Value) bool {
 }
 
 // formatNeedsPrivateData reports whether the methods of s.format restore something from the
-// unexported fields in v.
+// unexported fields in v. It calls them on copies, because they may fill a cache, or take a lock
+// that the writer holds.
 func (p *privateSearch) formatNeedsPrivateData(v reflect.Value, s *shape) bool {
 	v = v.Addr().Convert(reflect.PointerTo(s.typ)).Elem()
-	c := copier{search: p, clearsPrivate: true}
-	cleared := c.copyOf(v, s)
-	if c.foundLocked { // the methods may take a lock that the writer holds
-		c.clearsPrivate = false
-		v = c.copyOf(v, s)
-	}
-	return !p.isCycle && s.format.distinguishes(v, cleared)
+	cleared := copier{search: p, clearsPrivate: true}.copyOf(v, s)
+	whole := copier{search: p}.copyOf(v, s)
+	return !p.isCycle && s.format.distinguishes(whole, cleared)
 }

@@ -3,23 +3,23 @@ package value
 import (
 	"reflect"
 	"slices"
+	"sync"
 )
 
 // A copier copies the stored parts of a value, and gives the copy locks that are free.
 type copier struct {
 	search        *privateSearch
 	clearsPrivate bool // leave out the unexported fields that may hold data
-	foundLocked   bool
 }
 
-func (c *copier) copyOf(v reflect.Value, s *shape) reflect.Value {
+func (c copier) copyOf(v reflect.Value, s *shape) reflect.Value {
 	to := reflect.New(v.Type()).Elem()
 	c.copy(to, v, s)
 	return to
 }
 
 // copy copies from to the zero value to.
-func (c *copier) copy(to, from reflect.Value, s *shape) {
+func (c copier) copy(to, from reflect.Value, s *shape) {
 	defer c.search.ascend()
 	if !c.search.descend() {
 		return
@@ -35,7 +35,6 @@ func (c *copier) copy(to, from reflect.Value, s *shape) {
 	from, s = s.withoutMethods(addressable(from))
 	switch {
 	case isLock(s.typ):
-		c.foundLocked = c.foundLocked || isLocked(from)
 	case s.kind == reflect.Struct && !s.layout.hidden:
 		c.copyFields(to, from, s)
 	case s.kind == reflect.Map && !from.IsNil():
@@ -55,65 +54,102 @@ func (c *copier) copy(to, from reflect.Value, s *shape) {
 	}
 }
 
-func (c *copier) copyFields(to, from reflect.Value, s *shape) {
+func (c copier) copyFields(to, from reflect.Value, s *shape) {
 	for _, m := range s.layout.members {
 		c.copy(m.of(to), m.of(from), m.shape)
 	}
 
+	unlock, isGuarded := tryLock(mutexesOf(from, true))
+	defer unlock()
 	for f := range s.typ.Fields() {
-		if !tagOf(f).skip {
-			continue
+		isCleared := c.clearsPrivate && (isPrivateData(f) || f.Type == onceType)
+		if tagOf(f).skip && !isCleared {
+			copyUnstored(to.Field(f.Index[0]), from.Field(f.Index[0]), isGuarded)
 		}
-		dst, src := settable(to.Field(f.Index[0])), settable(from.Field(f.Index[0]))
-		switch {
-		case isLocked(src):
-			c.foundLocked = true
-			if f.Type.Kind() == reflect.Pointer {
-				dst.Set(reflect.New(f.Type.Elem()))
-			}
-		case isLock(f.Type), c.clearsPrivate && isPrivateData(f):
-		default:
-			dst.Set(src)
+	}
+}
+
+var onceType = reflect.TypeFor[sync.Once]()
+
+// copyUnstored copies a field that is not stored to the zero value to. The copy shares what the
+// field refers to, except for locks and, if isGuarded is set, a map. Without its lock, another
+// goroutine may be writing to that map.
+func copyUnstored(to, from reflect.Value, isGuarded bool) {
+	to, from = settable(to), settable(from)
+	t := from.Type()
+	switch {
+	case isLock(t) && t != onceType:
+	case t.Kind() == reflect.Struct && containsLock(t):
+		for i := range t.NumField() {
+			copyUnstored(to.Field(i), from.Field(i), isGuarded)
 		}
+	case from.IsZero():
+	case t.Kind() == reflect.Pointer && (isLock(t.Elem()) || isLocked(from.Elem())):
+		to.Set(reflect.New(t.Elem()))
+	case t.Kind() == reflect.Map && isGuarded:
+		to.Set(reflect.MakeMapWithSize(t, from.Len()))
+		for key, elem := range from.Seq2() { // order: the result does not depend on it
+			to.SetMapIndex(key, elem)
+		}
+	default:
+		to.Set(from)
 	}
 }
 
 // isLock reports whether t is a type of package sync that holds no data.
 func isLock(t reflect.Type) bool { return t.PkgPath() == "sync" && t.Name() != "Map" }
 
-// isLocked reports whether the addressable v is, contains, or points to a mutex that is held. It
-// reads nothing that the mutex may guard.
-func isLocked(v reflect.Value) bool {
-	if v.Kind() == reflect.Pointer && containsLock(v.Type().Elem()) {
-		v = v.Elem()
-	}
-	if v.Kind() != reflect.Struct {
-		return false
-	}
-	if !isLock(v.Type()) {
-		for _, field := range v.Fields() {
-			if field.Kind() == reflect.Struct && isLocked(field) {
-				return true
-			}
-		}
-		return false
-	}
-
-	mutex, ok := settable(v).Addr().Interface().(interface {
-		TryLock() bool
-		Unlock()
-	})
-	if !ok {
-		return false
-	}
-	if !mutex.TryLock() {
-		return true
-	}
-	mutex.Unlock()
-	return false
-}
-
 func containsLock(t reflect.Type) bool {
 	inField := func(f reflect.StructField) bool { return containsLock(f.Type) }
 	return isLock(t) || (t.Kind() == reflect.Struct && slices.ContainsFunc(slices.Collect(t.Fields()), inField))
+}
+
+type mutex interface {
+	TryLock() bool
+	Unlock()
+}
+
+// mutexesOf returns the mutexes that the addressable v contains, and if followsPointers is set,
+// those that its fields point to. It reads nothing that they may guard.
+func mutexesOf(v reflect.Value, followsPointers bool) (all []mutex) {
+	if followsPointers && v.Kind() == reflect.Pointer && isLock(v.Type().Elem()) {
+		v = v.Elem()
+	}
+	if v.Kind() != reflect.Struct {
+		return nil
+	}
+	m, ok := settable(v).Addr().Interface().(mutex)
+	if ok && isLock(v.Type()) {
+		return []mutex{m}
+	}
+
+	for _, field := range v.Fields() {
+		all = append(all, mutexesOf(field, followsPointers)...)
+	}
+	return all
+}
+
+// tryLock takes the mutexes that are free. It reports whether there are any, and it took them all.
+func tryLock(mutexes []mutex) (unlock func(), ok bool) {
+	var taken []mutex
+	for _, m := range mutexes {
+		if m.TryLock() {
+			taken = append(taken, m)
+		}
+	}
+
+	unlock = func() {
+		for _, m := range taken {
+			m.Unlock()
+		}
+	}
+	return unlock, len(taken) > 0 && len(taken) == len(mutexes)
+}
+
+// isLocked reports whether the addressable v contains a mutex that is held.
+func isLocked(v reflect.Value) bool {
+	mutexes := mutexesOf(v, false)
+	unlock, ok := tryLock(mutexes)
+	unlock()
+	return len(mutexes) > 0 && !ok
 }

@@ -2,20 +2,19 @@ package value
 
 import (
 	"bytes"
+	"encoding"
+	"encoding/json"
+	"errors"
 	"reflect"
 	"slices"
 )
 
-// A format is a pair of marshal methods that the msgpack package does not call.
+// A format is a pair of marshal methods that the msgpack package does not call. The arguments of
+// its functions are pointers.
 type format struct {
-	name   string // of its package in the standard library
-	encode func(pointer any) ([]byte, error)
-	decode func(pointer any, b []byte) error
-}
-
-type jsonMethods interface {
-	MarshalJSON() ([]byte, error)
-	UnmarshalJSON([]byte) error
+	name     string
+	encode   func(v any) ([]byte, error)
+	transfer func(to, from any) error // decodes the encoding of from
 }
 
 type gobMethods interface {
@@ -23,23 +22,82 @@ type gobMethods interface {
 	GobDecode([]byte) error
 }
 
+type yamlMarshaler interface{ MarshalYAML() (any, error) }
+
 // formatOf returns a format whose methods t has, or nil.
 func formatOf(t reflect.Type) *format {
-	switch reflect.Zero(reflect.PointerTo(t)).Interface().(type) {
-	case jsonMethods:
-		return &format{
-			name:   "json",
-			encode: func(v any) ([]byte, error) { return v.(jsonMethods).MarshalJSON() },
-			decode: func(v any, b []byte) error { return v.(jsonMethods).UnmarshalJSON(b) },
-		}
-	case gobMethods:
-		return &format{
-			name:   "gob",
-			encode: func(v any) ([]byte, error) { return v.(gobMethods).GobEncode() },
-			decode: func(v any, b []byte) error { return v.(gobMethods).GobDecode(b) },
-		}
+	v := reflect.Zero(reflect.PointerTo(t)).Interface()
+	writesJSON, readsJSON := is[json.Marshaler](v), is[json.Unmarshaler](v)
+	writesText, readsText := is[encoding.TextMarshaler](v), is[encoding.TextUnmarshaler](v)
+	switch {
+	case writesJSON && readsJSON:
+		return &format{"JSON", json.Marshal, transferJSON}
+	case is[gobMethods](v):
+		return &format{"gob", encodeGob, transferGob}
+	case is[yamlMarshaler](v):
+		return &format{"YAML", encodeYAML, transferYAML}
+	case writesJSON && readsText, writesText && readsJSON:
+		return &format{"JSON", json.Marshal, transferJSON}
 	}
 	return nil
+}
+
+func is[T any](v any) bool {
+	_, ok := v.(T)
+	return ok
+}
+
+func transferJSON(to, from any) error {
+	b, err := json.Marshal(from)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(b, to)
+}
+
+func encodeGob(v any) ([]byte, error) { return v.(gobMethods).GobEncode() }
+
+func transferGob(to, from any) error {
+	b, err := encodeGob(from)
+	if err != nil {
+		return err
+	}
+	return to.(gobMethods).GobDecode(bytes.Clone(b))
+}
+
+// encodeYAML returns the result of MarshalYAML as JSON, which needs no YAML package.
+func encodeYAML(v any) ([]byte, error) {
+	content, err := v.(yamlMarshaler).MarshalYAML()
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(content)
+}
+
+// transferYAML supports both forms of UnmarshalYAML: one takes a function, and one a *yaml.Node.
+func transferYAML(to, from any) error {
+	content, err := from.(yamlMarshaler).MarshalYAML()
+	if err != nil {
+		return err
+	}
+	if u, ok := to.(interface{ UnmarshalYAML(func(any) error) error }); ok {
+		return u.UnmarshalYAML(func(v any) error { return transferJSON(v, content) })
+	}
+
+	unmarshal := reflect.ValueOf(to).MethodByName("UnmarshalYAML")
+	if !unmarshal.IsValid() {
+		return errors.ErrUnsupported
+	}
+	node := reflect.New(unmarshal.Type().In(0).Elem())
+	encoder, ok := node.Interface().(interface{ Encode(any) error })
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	if err := encoder.Encode(content); err != nil {
+		return err
+	}
+	err, _ = unmarshal.Call([]reflect.Value{node})[0].Interface().(error)
+	return err
 }
 
 // distinguishes reports whether the methods restore different values from the addressable v and
@@ -80,7 +138,7 @@ func (f *format) restore(v reflect.Value) (_ []byte, err error) {
 	}
 
 	back := reflect.New(v.Type()).Interface()
-	if err := f.decode(back, bytes.Clone(b)); err != nil {
+	if err := f.transfer(back, pointer); err != nil {
 		return nil, err
 	}
 	b, err = f.encode(back)

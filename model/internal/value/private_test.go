@@ -150,6 +150,14 @@ func TestDataBesideOnlyALockIsRejected(t *testing.T) {
 	}
 	checkRejectedAnywhere(t, &counter{n: 1}, "counter")
 	roundTrip(t, &counter{})
+	checkRejectedAnywhere(t, &struct{ Meta }{Meta{dirty: true}}, "Meta")
+
+	named := new(struct {
+		sync.Map
+		Name string
+	})
+	named.Store("amy", 1)
+	checkRejected(t, named, "sync.Map")
 
 	index := new(struct{ Users sync.Map })
 	roundTrip(t, index)
@@ -236,6 +244,107 @@ func TestCachesAndLocksAreAccepted(t *testing.T) {
 		Title string
 	}
 	checkReadsAs(t, &page{cache{hits: 1}, "a"}, &page{Title: "a"})
+}
+
+// Meta has no data of its own.
+type Meta struct {
+	sync.RWMutex
+	dirty bool
+}
+
+func TestEmbeddedLockAndFlagAreAccepted(t *testing.T) {
+	t.Parallel()
+	type Base struct{ *Meta }
+	type user struct {
+		Meta
+		Name string
+	}
+	type admin struct {
+		Base
+		Name string
+	}
+	checkReadsAs(t, &user{Meta{dirty: true}, "a"}, &user{Name: "a"})
+	checkReadsAs(t, admin{Base{&Meta{dirty: true}}, "a"}, admin{Base{&Meta{}}, "a"})
+}
+
+// memo caches its JSON, and counts the calls.
+type memo struct {
+	Name  string
+	once  sync.Once
+	text  []byte
+	mu    *sync.Mutex
+	calls map[string]int
+}
+
+func (m *memo) MarshalJSON() ([]byte, error) {
+	if m.calls != nil {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.calls[m.Name]++
+	}
+	m.once.Do(func() { m.text = fmt.Appendf(nil, "%q", m.Name) })
+	return m.text, nil
+}
+
+func (m *memo) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &m.Name) }
+
+func TestWriteFillsNoCache(t *testing.T) {
+	t.Parallel()
+	m := &memo{mu: new(sync.Mutex), calls: map[string]int{}}
+	for _, name := range []string{"a", "b"} {
+		m.Name = name
+		checkReadsAs(t, m, &memo{Name: name})
+	}
+	if m.text != nil || len(m.calls) > 0 {
+		t.Errorf("writes left the caches %q and %v, want them empty", m.text, m.calls)
+	}
+
+	if text, err := m.MarshalJSON(); string(text) != `"b"` || err != nil {
+		t.Errorf(`MarshalJSON = %s, %v; want "b"`, text, err)
+	}
+	checkReadsAs(t, m, &memo{Name: "b"})
+}
+
+// yamlCents and nodeCents have the two forms of UnmarshalYAML.
+type (
+	yamlCents gobCents
+	nodeCents gobCents
+	yamlNode  struct{ content any }
+)
+
+func (n *yamlNode) Encode(v any) error {
+	n.content = v
+	return nil
+}
+
+func (c yamlCents) MarshalYAML() (any, error)                   { return c.cents, nil }
+func (c *yamlCents) UnmarshalYAML(decode func(any) error) error { return decode(&c.cents) }
+func (c nodeCents) MarshalYAML() (any, error)                   { return c.cents, nil }
+
+func (c *nodeCents) UnmarshalYAML(n *yamlNode) error {
+	c.cents = n.content.(byte)
+	return nil
+}
+
+// textCents has one JSON method, and a text method as its counterpart.
+type textCents gobCents
+
+func (c textCents) MarshalJSON() ([]byte, error)  { return json.Marshal(fmt.Sprint(c.cents)) }
+func (c *textCents) UnmarshalText(b []byte) error { return json.Unmarshal(b, &c.cents) }
+
+// yamlView only shows its unexported field.
+type yamlView gobCents
+
+func (v yamlView) MarshalYAML() (any, error) { return v.cents, nil }
+
+func TestOtherPairsOfMethods(t *testing.T) {
+	t.Parallel()
+	checkRejectedAnywhere(t, yamlCents{"EUR", 5}, "yamlCents")
+	checkRejectedAnywhere(t, nodeCents{"EUR", 5}, "nodeCents")
+	checkRejected(t, textCents{"EUR", 5}, "textCents", "set a Codec")
+	roundTrip(t, yamlCents{Currency: "EUR"})
+	roundTrip(t, nodeCents{Currency: "EUR"})
+	checkReadsAs(t, yamlView{"EUR", 5}, yamlView{Currency: "EUR"})
 }
 
 // namedRing stores itself, so it may have cycles.

@@ -25,7 +25,7 @@ type shape struct {
 
 	layout  layout  // set for a struct
 	methods methods // set for a type that has marshal methods
-	format  *format // set for a type that has JSON or gob methods
+	format  *format // set for a type that has JSON, gob, or YAML methods
 
 	has traits
 }

@@ -38,7 +38,7 @@
 // their encoded bytes. It decodes the whole value if the type contains msgpack methods, embedded
 // pointers, repeated field names, or a struct with only unexported fields.
 //
-// A type with JSON or gob methods is also slower to write if it contains unexported fields other
+// A type with JSON, gob, or YAML methods is also slower to write if it has unexported fields other
 // than locks, because each write calls those methods to find out whether the fields hold data.
 //
 // # Cost of reads
