@@ -247,6 +247,46 @@ func TestSlowStreamPeerErasesNothing(t *testing.T) {
 	}
 }
 
+// An empty node adopts the time of its first peer, but its sessions outlast that time.
+func TestSlowFirstPeerErasesNothing(t *testing.T) {
+	for count := 1; count <= 2; count++ {
+		t.Run(fmt.Sprint(count, " stream peers"), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				_, servers := startRightServers(t, 1)
+				var stops []func()
+				for i := range count {
+					laptop := startSkewedDevice(t, gossip.Config{Name: fmt.Sprint("laptop", i)}, -time.Hour)
+					fixture.Must(t, laptop.notes.Set(t.Context(), "laptop", "note"))
+					stops = append(stops, laptop.stayConnected(servers[0].Node, false))
+					time.Sleep(10 * time.Second)
+				}
+
+				servers[0].addSessions(2 * time.Minute)
+				for _, stop := range stops {
+					stop()
+				}
+				time.Sleep(117 * time.Second)
+				servers[0].wantSessions(clockSessions)
+				time.Sleep(6 * time.Second)
+				servers[0].wantSessions(0)
+			})
+		})
+	}
+
+	t.Run("member", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			p := newClockPair(t)
+			p.split(-time.Hour)
+			p.right.addSessions(2 * time.Minute)
+			p.clock.set(0)
+			time.Sleep(117 * time.Second)
+			p.right.wantSessions(clockSessions)
+			time.Sleep(6 * time.Second)
+			p.right.wantSessions(0)
+		})
+	})
+}
+
 // A device that excludes its server is a majority by itself, but remembers the server's time.
 func TestFastDeviceWithExcludeAfterCollectsNoLiveValue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
