@@ -3,6 +3,7 @@ package virtual
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -277,4 +278,34 @@ func TestEmptiedSpaceGetsAnotherType(t *testing.T) {
 		fixture.Must(t, errors.Join(late.Add(t.Context(), "k", 1), again.Add(t.Context(), "k", 1)))
 		fixture.Eventually(t, time.Minute, "the counts are summed", func() bool { return early.Value("k") == 3 })
 	})
+}
+
+// An end with many spaces lists their types only after the header.
+func TestWrongTypeAmongManySpaces(t *testing.T) {
+	for _, crowded := range [][]string{{"server"}, {"device"}, {"server", "device"}} {
+		bubble.Test(t, func(t *testing.T) {
+			server := fixture.StartAlone(t, "server")
+			server.Set(t, "k", "v")
+			device := fixture.StartBare(t, memnet.New(memnet.Config{}), "device")
+			var c model.Counter
+			fixture.Must(t, device.Attach("s", &c))
+			fixture.Must(t, c.Add(t.Context(), "k", 1))
+
+			nodes := map[string]*fixture.Node{"server": server, "device": device}
+			for _, name := range crowded {
+				for i := range 40 {
+					var m model.Map[int]
+					fixture.Must(t, nodes[name].Attach(strconv.Itoa(i), &m))
+					fixture.Must(t, m.Set(t.Context(), "k", i))
+				}
+			}
+
+			errs, _ := connect(t.Context(), server, gossip.SyncConfig{Client: true}, device, gossip.SyncConfig{}, 0)
+			for range 2 {
+				if err := <-errs; !errors.Is(err, gossip.ErrModelType) {
+					t.Errorf("with many spaces on %v, Sync = %v, want ErrModelType", crowded, err)
+				}
+			}
+		})
+	}
 }
