@@ -63,6 +63,9 @@ type snapshot[T any, K index.Keyer[T], S any] struct {
 	// which updates have expired. It is false for the zero S.
 	exists func(state S, expiredThrough clock.Timestamp) bool
 	expiry *expiry // the source of that time; nil if the model has no TTLs
+	// settles is set if exists cannot tell what has expired. The overdue updates are then expired
+	// before the snapshot is taken.
+	settles *expiry
 
 	first          *undoEntry[S]   // the first change since the snapshot was opened; nil if it is closed
 	size           int             // the length of the index at that time
@@ -116,7 +119,7 @@ func (s *snapshot[T, K, S]) take(prefix string) []S {
 // readPageOrOpen returns the states for a prefix if they fit in one page, and few keys need
 // sorting. Readers then share no counter, and writers record nothing. Otherwise it opens s.
 func (s *snapshot[T, K, S]) readPageOrOpen(prefix string) (found []S, done bool) {
-	defer s.host.RUnlock(s.host.RLock())
+	defer s.host.RUnlock(s.lockToOpen())
 	s.recordExpiry()
 
 	if s.index.ShownLen() <= snapshotStep {
@@ -129,6 +132,13 @@ func (s *snapshot[T, K, S]) readPageOrOpen(prefix string) (found []S, done bool)
 		s.open()
 	}
 	return found, done
+}
+
+func (s *snapshot[T, K, S]) lockToOpen() (reader int) {
+	if s.settles != nil {
+		return s.settles.lockSettled(s.host)
+	}
+	return s.host.RLock()
 }
 
 // tryPage sorts one batch of keys, and returns the current states for a prefix. It fails if another
