@@ -43,6 +43,10 @@ func (st *State) ForgetUnusedSpaces() {
 		if !isPresenceType(cmp.Or(s.ModelType, s.otherType)) && !bookkeeping.IsSpace(s.Name) {
 			st.knowsOfData = true // a handoff must still pass on its collected deletes
 		}
+		if s.ModelType != "" {
+			s.ModelType = ""
+			st.journal.attach(s) // the name may return with another type
+		}
 		delete(st.spacesByName, s.Name)
 		st.forgottenSpaces++
 		return true
