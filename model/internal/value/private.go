@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"sync"
 )
 
 // Unexported fields are not stored, and usually hold only caches and locks. This file finds the
@@ -119,7 +118,7 @@ func (p *privateSearch) find(v reflect.Value, s *shape, isMixin bool) (found []e
 	case reflect.Struct:
 		storesData := isMixin || slices.ContainsFunc(s.layout.members, s.storesData)
 		for _, m := range s.layout.members {
-			canMixIn := m.embedded && m.shape.typ != reflect.TypeFor[sync.Map]()
+			canMixIn := m.embedded && !isSyncType(m.shape.typ, "Map")
 			add(m.of(v), m.shape, canMixIn && storesData, ".%s", m.name)
 		}
 	case reflect.Slice, reflect.Array:

@@ -3,7 +3,6 @@ package value
 import (
 	"reflect"
 	"slices"
-	"sync"
 )
 
 // A copier copies the stored parts of a value, and gives the copy locks that are free.
@@ -62,14 +61,12 @@ func (c copier) copyFields(to, from reflect.Value, s *shape) {
 	unlock, isGuarded := tryLock(mutexesOf(from, true))
 	defer unlock()
 	for f := range s.typ.Fields() {
-		isCleared := c.clearsPrivate && (isPrivateData(f) || f.Type == onceType)
+		isCleared := c.clearsPrivate && (isPrivateData(f) || isSyncType(f.Type, "Once"))
 		if tagOf(f).skip && !isCleared {
 			copyUnstored(to.Field(f.Index[0]), from.Field(f.Index[0]), isGuarded)
 		}
 	}
 }
-
-var onceType = reflect.TypeFor[sync.Once]()
 
 // copyUnstored copies a field that is not stored to the zero value to. The copy shares what the
 // field refers to, except for locks and, if isGuarded is set, a map. Without its lock, another
@@ -78,7 +75,7 @@ func copyUnstored(to, from reflect.Value, isGuarded bool) {
 	to, from = settable(to), settable(from)
 	t := from.Type()
 	switch {
-	case isLock(t) && t != onceType:
+	case isLock(t) && !isSyncType(t, "Once"):
 	case t.Kind() == reflect.Struct && containsLock(t):
 		for i := range t.NumField() {
 			copyUnstored(to.Field(i), from.Field(i), isGuarded)
@@ -95,6 +92,9 @@ func copyUnstored(to, from reflect.Value, isGuarded bool) {
 		to.Set(from)
 	}
 }
+
+// isSyncType reports whether t is the type of package sync that has this name.
+func isSyncType(t reflect.Type, name string) bool { return t.PkgPath() == "sync" && t.Name() == name }
 
 // isLock reports whether t is a type of package sync that holds no data.
 func isLock(t reflect.Type) bool { return t.PkgPath() == "sync" && t.Name() != "Map" }
