@@ -101,3 +101,32 @@ func TestNewcomerSendsLittle(t *testing.T) {
 		}
 	})
 }
+
+// The seeds of a newcomer may not know each other, as when one has restarted without seeds. The
+// members that each one lists are then news to the other.
+func TestNewcomerIntroducesItsSeeds(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		const interval = 50 * time.Millisecond // far less than the time until the next member list
+		config := func(name string, seeds ...string) swim.Config {
+			return nw.attach(swim.Config{Name: name, Bind: "127.0.0.1:0", Join: seeds, GossipInterval: interval})
+		}
+		seed := start(t, config("seed"))
+		member := start(t, config("member", seed.Addr()))
+		loner := start(t, config("loner"))
+		time.Sleep(time.Minute)
+
+		cfg := config("newcomer", seed.Addr(), loner.Addr())
+		testhook.HooksOf(&cfg).Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+			time.Sleep(time.Millisecond) // so that the two exchanges overlap
+			return nw.Dial(ctx, addr)
+		}
+		start(t, cfg)
+		time.Sleep(2 * interval) // with three peers, one round reaches all
+		for _, n := range []*testNode{seed, member, loner} {
+			if got := liveNames(n); len(got) != 4 {
+				t.Errorf("after two rounds, the node at %s lists %q, want all four nodes", n.Addr(), got)
+			}
+		}
+	})
+}
