@@ -99,7 +99,7 @@ func (e *Engine) typeToSend(s *state.Space) (message.SpaceType, bool) {
 	// keep each other waiting.
 	hasValues := s.LiveKeys() > 0 || (s.Claim.IsAwaited && e.initialSync.starting)
 	switch {
-	case t.Type == "" || bookkeeping.IsSpace(s.Name):
+	case t.Type == "" || bookkeeping.IsSpace(s.Name) || e.isClaimAbandoned(s):
 		return t, false
 	case s.Claim.IsSure && hasValues:
 		t.Basis = message.TypeWritten
@@ -293,11 +293,20 @@ func (e *Engine) CheckType(space string) error {
 		return nil
 	}
 
-	isAbandoned := s.LiveKeys() == 0 && !s.Claim.IsAwaited && !e.initialSync.starting
-	if rival, _ := e.compareWithPeers(space, s.WantedType()); isAbandoned && rival == nil {
+	if e.isClaimAbandoned(s) {
 		e.setClaim(s, state.Claim{}, new(Output)) // without values, no change is visible
 	}
 	return typeError(s)
+}
+
+// isClaimAbandoned reports whether the model of s is rejected for a type that neither values nor a
+// peer's model have any more.
+func (e *Engine) isClaimAbandoned(s *state.Space) bool {
+	if s.Rejected == nil || s.LiveKeys() > 0 || s.Claim.IsAwaited || e.initialSync.starting {
+		return false
+	}
+	rival, _ := e.compareWithPeers(s.Name, s.WantedType())
+	return rival == nil
 }
 
 // typeError returns the error for a write to s if its model is rejected, and otherwise nil. s may

@@ -309,3 +309,32 @@ func TestWrongTypeAmongManySpaces(t *testing.T) {
 		})
 	}
 }
+
+// startRejected returns a node w that has a counter in an empty space, and a node whose map is
+// rejected for that.
+func startRejected(t *testing.T, net *memnet.Network) (w, rejected *fixture.Node) {
+	t.Helper()
+	w = fixture.StartBare(t, net, "w")
+	fixture.Must(t, w.Attach("s", new(model.Counter)))
+	time.Sleep(time.Minute)
+	net.Partition([]string{"w"}) // so that Attach does not know the type
+	rejected = fixture.Start(t, net, "rejected")
+	net.Heal()
+	time.Sleep(time.Minute)
+	if err := rejected.Map.Set(t.Context(), "k", "v"); !errors.Is(err, gossip.ErrModelType) {
+		t.Fatalf("Set while w has a counter = %v, want ErrModelType", err)
+	}
+	return w, rejected
+}
+
+// A rejected node does not pass on the type of an empty space after the type's last node has left.
+func TestTypeOfEmptySpaceLeavesWithItsNodes(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		w, rejected := startRejected(t, net)
+		fixture.Must(t, w.Leave(t.Context()))
+		time.Sleep(time.Minute)
+
+		wantWorking(t, fixture.Start(t, net, "new"), rejected)
+	})
+}
