@@ -181,7 +181,7 @@ func (e *Engine) learnTypes(p *peer, m *message.Message, out *Output) {
 		if s == nil || bookkeeping.IsSpace(s.Name) {
 			return
 		}
-		c := mergeClaim(s, t, e.givesWayTo(p, hasValues))
+		c := mergeClaim(s, t, e.givesWayTo(p, t.Basis, hasValues))
 		if mayAwait && c.Type == t.Type && s.LiveKeys() == 0 && c.Type != s.WantedType() {
 			c.IsAwaited = true
 			awaited[s] = true
@@ -240,20 +240,23 @@ func mergeClaim(s *state.Space, t message.SpaceType, givesWay bool) state.Claim 
 		return s.Claim
 	case t.Type == own && t.Basis == message.TypeAgreed:
 		return state.Claim{Type: own, IsSure: true}
-	case t.Type != own && (own == "" || givesWay || t.Basis == message.TypeAgreed):
+	case t.Type != own && (own == "" || givesWay):
 		return state.Claim{Type: t.Type}
 	}
 	return s.Claim
 }
 
 // givesWayTo reports whether this node's model is rejected in favor of p's, in a space whose type
-// is not certain. hasValues reports whether p has values in it.
-func (e *Engine) givesWayTo(p *peer, hasValues bool) bool {
+// is not certain. basis is p's evidence for its type, and hasValues reports whether p has values in
+// the space.
+func (e *Engine) givesWayTo(p *peer, basis message.TypeBasis, hasValues bool) bool {
 	startedLater := e.state.Self.Epoch > p.epoch
+	isAgreed := basis == message.TypeAgreed
 	if p.isStreamPeer() {
-		return p.isUpstream() || ((startedLater || hasValues) && !e.peers.isServerOf(p))
+		hasBetterClaim := isAgreed || startedLater || hasValues
+		return p.isUpstream() || (hasBetterClaim && !e.peers.isServerOf(p))
 	}
-	return e.initialSync.starting || (startedLater && !e.hasTypes)
+	return isAgreed || e.initialSync.starting || (startedLater && !e.hasTypes)
 }
 
 // setClaim sets the claim of s, and counts a conflict if that rejects its model.

@@ -338,3 +338,20 @@ func TestTypeOfEmptySpaceLeavesWithItsNodes(t *testing.T) {
 		wantWorking(t, fixture.Start(t, net, "new"), rejected)
 	})
 }
+
+// A device whose values of another type have expired cannot reject the server's model.
+func TestEmptiedDeviceWithWrongType(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		server := fixture.StartAlone(t, "server")
+		device := fixture.StartBare(t, memnet.New(memnet.Config{}), "device")
+		var c model.Counter
+		fixture.Must(t, device.Attach("s", &c))
+		fixture.Must(t, c.AddTTL(t.Context(), "k", 1, time.Second))
+		time.Sleep(time.Minute)
+
+		errs, _ := connect(t.Context(), server, gossip.SyncConfig{Client: true}, device, gossip.SyncConfig{}, 0)
+		awaitSync(t, errs)
+		time.Sleep(time.Minute)
+		wantWorking(t, server)
+	})
+}
