@@ -80,3 +80,27 @@ func TestForgottenSpaceKeepsItsDeletes(t *testing.T) {
 		fixture.CheckInvariants(t, a, r, away)
 	})
 }
+
+// A node can restart although its peers have given it more spaces than it may attach.
+func TestRestartBeyondSpaceLimit(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net, dir := memnet.New(memnet.Config{}), t.TempDir()
+		writers := []*fixture.Node{fixture.StartBare(t, net, "a"), fixture.StartBare(t, net, "b")}
+		r := fixture.StartBare(t, net, "r", fixture.Dir(dir), neverSync)
+		time.Sleep(time.Minute)
+		net.Partition([]string{"a"}, []string{"b"})
+		const each = 510
+		for _, n := range writers {
+			for i := range each {
+				var m model.Map[int]
+				fixture.Must(t, n.Attach(fmt.Sprint(n.Name, i), &m))
+				fixture.Must(t, m.Set(t.Context(), "k", i))
+			}
+		}
+		net.Heal()
+		fixture.Eventually(t, time.Hour, "r has all spaces", fixture.All([]*fixture.Node{r}, hasSpaces(2*each)))
+
+		fixture.Must(t, r.Close())
+		fixture.StartBare(t, net, "r", fixture.Dir(dir), neverSync)
+	})
+}
