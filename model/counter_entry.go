@@ -59,25 +59,26 @@ func (m *Counter) read(name string) counterValue {
 	return m.readAt(e, m.expiry.now())
 }
 
-// lapsed implements stateWatcher.lapsed. An add that follows an overdue one starts another tally.
+// lapsed implements stateWatcher.lapsed. An add that follows an expired one starts another tally,
+// so a counter with a single update has had no lapse.
 func (m *Counter) lapsed(change Change) (value int64, exists, ok bool) {
 	e := m.counters.Get(keyOf(change.New))
-	if change.Old != nil || e == nil || !e.hasTTL || e.state == nil {
-		return 0, false, false
-	}
-	now := m.expiry.now()
-	if now == m.expiry.through {
+	if !m.expiry.isUsed || e == nil || e.state == nil || change.New.Kind == kindReset {
 		return 0, false, false
 	}
 
-	c := *e.state
-	c.recount(now)
-	i := slices.IndexFunc(c.adds, func(t tally) bool { return t.update.Dot == change.New.Dot })
-	hasOverdue := c.visibleAdds < e.state.visibleAdds
-	if !hasOverdue || i < 0 || !isVisible(change.New, now) {
+	c, now := m.withoutOverdue(*e.state)
+	i, isFound := findTally(c.adds, parseTally(change.New).replica)
+	isCounted := isFound && c.adds[i].update.Dot == change.New.Dot && isVisible(change.New, now)
+	hasExpired := c.visibleAdds < len(c.adds)
+	if !isCounted || !hasExpired {
 		return 0, false, false
 	}
+
 	c.account(c.adds[i], -1)
+	if change.Old != nil && isVisible(change.Old, now) {
+		c.account(parseTally(change.Old), +1)
+	}
 	return c.sum.clamp(), c.exists(), true
 }
 
@@ -136,7 +137,12 @@ func (e *counterEntry) load(scratch *counterState) *counterState {
 // which its adds have expired. The state is valid until the next load, so the caller needs
 // exclusive access.
 func (m *Counter) loadCurrent(name string) (c counterState, now clock.Timestamp) {
-	c = *m.counters.Get(name).load(&m.scratch)
+	return m.withoutOverdue(*m.counters.Get(name).load(&m.scratch))
+}
+
+// withoutOverdue returns c with a sum that omits the overdue adds, and the time through which its
+// adds have expired.
+func (m *Counter) withoutOverdue(c counterState) (_ counterState, now clock.Timestamp) {
 	now = m.expiry.through
 	if c.hasTTL {
 		now = m.expiry.now()

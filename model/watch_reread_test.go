@@ -431,6 +431,102 @@ func TestCounterWatchReportsLateRenewal(t *testing.T) {
 	}
 }
 
+// A changeRecorder collects the changes that a watch has yet to note.
+type changeRecorder struct {
+	model.Watcher
+	changes []model.Change
+}
+
+func (r *changeRecorder) Note(c model.Change) { r.changes = append(r.changes, c) }
+
+// inOneCall tells the only watch of the changes of f after f has made them all, as a node does with
+// the changes of one message.
+func (h *lateHost) inOneCall(f func()) {
+	r := &changeRecorder{Watcher: h.Watches[0]}
+	h.Watches[0] = r
+	f()
+	h.Watches[0] = r.Watcher
+	for _, c := range r.changes {
+		r.Watcher.Note(c)
+	}
+}
+
+// A message makes the node expire the overdue values just before it applies the updates.
+func TestSetWatchReportsAddThatArrivesLate(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		isConcurrent, expires bool
+		adds                  int
+	}{
+		"renewal":                 {expires: true, adds: 1},
+		"two renewals":            {expires: true, adds: 2},
+		"concurrent":              {isConcurrent: true, expires: true, adds: 1},
+		"concurrent, not expired": {isConcurrent: true, adds: 1},
+	} {
+		var m, other model.Set[string]
+		h := &lateHost{Host: testhost.New(&m)}
+		must(t, m.Bind(h), m.AddTTL(ctx, "s", time.Second, "e"))
+		o := testhost.Attach(&other)
+		o.Replica.Node = "b"
+		if !tt.isConcurrent {
+			o.Receive(h.Log[0])
+		}
+		for range tt.adds {
+			must(t, other.AddTTL(ctx, "s", time.Hour, "e"))
+		}
+		deliver := func() {
+			if tt.expires {
+				h.Expire(2000)
+			}
+			for _, u := range o.Log[len(o.Log)-tt.adds:] {
+				h.Receive(u)
+			}
+		}
+		h.OnWatch = func() {
+			h.overdue = h.Log[0].Expires
+			h.inOneCall(deliver)
+		}
+
+		var got []bool
+		for c := range m.Watch(t.Context(), model.WatchConfig{}) {
+			got = append(got, c.Deleted)
+		}
+		if want := []bool{true, false}; !slices.Equal(got, want) {
+			t.Errorf("%s: the changes have Deleted = %v, want %v", name, got, want)
+		}
+	}
+}
+
+// An add can make up for an overdue one, after a loop has read the counter without either.
+func TestCounterWatchReportsAddThatOffsetsExpiry(t *testing.T) {
+	t.Parallel()
+	for _, expires := range []bool{false, true} {
+		for _, before := range []int64{0, 1} {
+			var m model.Counter
+			h := &lateHost{Host: testhost.New(&m)}
+			must(t, m.Bind(h), m.AddTTL(ctx, "k", 5, time.Second), m.Add(ctx, "k", before))
+			add := func() {
+				if expires {
+					h.Expire(2000)
+				}
+				must(t, m.Add(ctx, "k", 5))
+			}
+			h.OnWatch = func() {
+				h.overdue = h.Log[0].Expires
+				h.inOneCall(add)
+			}
+
+			var got []int64
+			for c := range m.Watch(t.Context(), model.WatchConfig{}) {
+				got = append(got, c.Value)
+			}
+			if want := []int64{before, before + 5}; !slices.Equal(got, want) {
+				t.Errorf("expiry in the same call: %v: got the values %v, want %v", expires, got, want)
+			}
+		}
+	}
+}
+
 // A change wakes the loop even if undecodable values surround it.
 func TestWatchWakesAmongUndecodableValues(t *testing.T) {
 	t.Parallel()
