@@ -79,6 +79,15 @@ func countPairs[K, V any](all iter.Seq2[K, V]) (n int) {
 	return n
 }
 
+// countFound returns the number of entries that the debug page lists.
+func countFound(m model.Lister, pageSize int) (n int) {
+	model.Search(m, "", pageSize, 10, func(string, any, *model.Update) bool {
+		n++
+		return true
+	})
+	return n
+}
+
 // initialState returns the changes of a new watch before its StateEnd marker.
 func initialState[C any](watch func(context.Context, model.WatchConfig) iter.Seq[C], isEnd func(C) bool) (all []C) {
 	for c := range watch(context.Background(), model.WatchConfig{State: true, StateEnd: true}) {
@@ -170,6 +179,11 @@ var ttlCalls = []struct {
 	{"Set.All", lockedRead, func(d *ttlData) bool { return countOf(d.set.All("dead")) == 0 }},
 	{"Set.Names", countingRead, func(d *ttlData) bool { return countOf(d.set.Names()) == 1 }},
 	{"Set.List", countingRead, func(d *ttlData) bool { return countPairs(d.set.List()) == 1 }},
+	{"Search of a Set", countingRead, func(d *ttlData) bool { return countFound(&d.set, 10) == 1 }},
+	{"long Search of a Set", countingRead, func(d *ttlData) bool { return countFound(&d.set, 5000) == 1 }},
+	{"Search of a Map", lockedRead, func(d *ttlData) bool { return countFound(&d.m, 10) == 1 }},
+	{"Search of a Counter", lockedRead, func(d *ttlData) bool { return countFound(&d.counter, 10) == 2 }},
+	{"Search of a Register", lockedRead, func(d *ttlData) bool { return countFound(&d.register, 10) == 1 }},
 	{"Set.Watch", lockedRead, func(d *ttlData) bool {
 		return len(initialState(d.set.Watch, func(c model.SetChange[string]) bool { return c.StateEnd })) == 1
 	}},
