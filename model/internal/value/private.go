@@ -42,6 +42,7 @@ func (s *shape) addPrivateTraits() {
 	storesData := false
 	for f := range s.typ.Fields() {
 		s.has.private = s.has.private || isPrivateData(f)
+		s.has.channels = s.has.channels || (isPrivate(f) && f.Type.Kind() == reflect.Chan)
 		storesData = storesData || (!isPrivate(f) && canHoldData(f))
 	}
 	s.layout.hollow = s.has.private && !storesData
@@ -171,6 +172,10 @@ func hasPrivateData(v reflect.Value) bool {
 // unexported fields in v. It calls them on copies, because they may fill a cache, or take a lock
 // that the writer holds.
 func (p *privateSearch) formatNeedsPrivateData(v reflect.Value, s *shape) bool {
+	if s.has.channels {
+		return false // a method could wait forever for a channel that is cleared, or in use
+	}
+
 	v = v.Addr().Convert(reflect.PointerTo(s.typ)).Elem()
 	cleared := copier{search: p, clearsPrivate: true}.copyOf(v, s)
 	whole := copier{search: p}.copyOf(v, s)

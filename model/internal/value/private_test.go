@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
@@ -303,6 +304,28 @@ func TestWriteFillsNoCache(t *testing.T) {
 		t.Errorf(`MarshalJSON = %s, %v; want "b"`, text, err)
 	}
 	checkReadsAs(t, m, &memo{Name: "b"})
+}
+
+// gated uses a channel as its lock.
+type gated struct {
+	Name string
+	turn chan struct{}
+}
+
+func (g *gated) MarshalJSON() ([]byte, error) {
+	g.turn <- struct{}{}
+	defer func() { <-g.turn }()
+	return json.Marshal(g.Name)
+}
+
+func (g *gated) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &g.Name) }
+
+func TestWriteWaitsForNoChannel(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		checkReadsAs(t, &gated{"a", make(chan struct{}, 1)}, &gated{Name: "a"})
+		roundTrip(t, &gated{Name: "a"})
+	})
 }
 
 // yamlCents and nodeCents have the two forms of UnmarshalYAML.

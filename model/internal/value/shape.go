@@ -42,6 +42,7 @@ type traits struct {
 	walked     bool // types that decoder must walk, whatever the stored value is
 	entangled  bool // structs that may not read back although each stored field does
 	private    bool // structs that are stored without some unexported fields, other than locks
+	channels   bool // structs with an unexported channel, for which their methods may wait
 	suspect    bool // types whose unexported fields may hold data; see checkPrivate
 }
 
@@ -201,6 +202,7 @@ func (s *shape) propagateTraits() bool {
 
 func (s *shape) addPrivateTraitsOf(in *shape) {
 	s.has.private = s.has.private || in.has.private
+	s.has.channels = s.has.channels || in.has.channels
 	s.has.suspect = s.has.suspect || in.has.suspect
 }
 
