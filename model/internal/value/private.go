@@ -177,7 +177,12 @@ func (p *privateSearch) formatNeedsPrivateData(v reflect.Value, s *shape) bool {
 	}
 
 	v = v.Addr().Convert(reflect.PointerTo(s.typ)).Elem()
-	cleared := copier{search: p, clearsPrivate: true}.copyOf(v, s)
+	var hasCleared bool
+	cleared := copier{search: p, hasCleared: &hasCleared}.copyOf(v, s)
+	if !hasCleared {
+		return false
+	}
+
 	whole := copier{search: p}.copyOf(v, s)
 	return !p.isCycle && s.format.distinguishes(whole, cleared)
 }

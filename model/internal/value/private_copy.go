@@ -7,8 +7,11 @@ import (
 
 // A copier copies the stored parts of a value, and gives the copy locks that are free.
 type copier struct {
-	search        *privateSearch
-	clearsPrivate bool // leave out the unexported fields that may hold data
+	search *privateSearch
+
+	// If hasCleared is not nil, the copy lacks the unexported fields that may hold data. It is set
+	// to true if one of them was not zero.
+	hasCleared *bool
 }
 
 func (c copier) copyOf(v reflect.Value, s *shape) reflect.Value {
@@ -61,9 +64,14 @@ func (c copier) copyFields(to, from reflect.Value, s *shape) {
 	unlock, isGuarded := tryLock(mutexesOf(from, true))
 	defer unlock()
 	for f := range s.typ.Fields() {
-		isCleared := c.clearsPrivate && (isPrivateData(f) || isSyncType(f.Type, "Once"))
-		if tagOf(f).skip && !isCleared {
-			copyUnstored(to.Field(f.Index[0]), from.Field(f.Index[0]), isGuarded)
+		field := from.Field(f.Index[0])
+		clears := c.hasCleared != nil
+		switch {
+		case clears && isPrivateData(f):
+			*c.hasCleared = *c.hasCleared || !field.IsZero()
+		case clears && isSyncType(f.Type, "Once"):
+		case tagOf(f).skip:
+			copyUnstored(to.Field(f.Index[0]), field, isGuarded)
 		}
 	}
 }

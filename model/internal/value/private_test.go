@@ -401,3 +401,32 @@ func TestPrivateDataThatIsStoredIsAccepted(t *testing.T) {
 	ring.Next = ring
 	checkReadsAs(t, ring, &namedRing{Size: ring.Size})
 }
+
+// counted counts the calls of its MarshalJSON method.
+type counted struct {
+	Name  string
+	cache []byte
+}
+
+var marshalCalls int
+
+func (c counted) MarshalJSON() ([]byte, error) {
+	marshalCalls++
+	return json.Marshal(c.Name)
+}
+
+func (c *counted) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &c.Name) }
+
+// The methods can take far longer than the write itself.
+func TestEmptyCacheIsNotProbed(t *testing.T) {
+	marshalCalls = 0
+	roundTrip(t, counted{Name: "a"})
+	if marshalCalls != 0 {
+		t.Errorf("a write with an empty cache called MarshalJSON %d times, want 0", marshalCalls)
+	}
+
+	checkReadsAs(t, counted{"a", []byte("b")}, counted{Name: "a"})
+	if marshalCalls == 0 {
+		t.Error("a write with a filled cache did not call MarshalJSON")
+	}
+}
