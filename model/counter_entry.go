@@ -59,6 +59,15 @@ func (m *Counter) read(name string) counterValue {
 	return m.readAt(e, m.expiry.now())
 }
 
+// fleeting implements stateWatcher.fleeting.
+func (m *Counter) fleeting(u *Update) (value int64, ok bool) {
+	if !m.expiry.isOverdue(u) {
+		return 0, false
+	}
+	c := m.counters.Get(keyOf(u)).read()
+	return c.value, c.exists
+}
+
 // lapsed implements stateWatcher.lapsed. An add that follows an expired one starts another tally,
 // so a counter with a single update has had no lapse.
 func (m *Counter) lapsed(change Change) (value int64, exists, ok bool) {

@@ -48,6 +48,11 @@ func (e *expiry) isLateRenewal(c Change) bool {
 	return isLive(c.New) && isLive(c.Old) && c.Old.Expired(e.replacedAt)
 }
 
+// isOverdue reports whether u is a value whose TTL has ended, but which the host has yet to expire.
+func (e *expiry) isOverdue(u *Update) bool {
+	return u.Expires != 0 && isVisible(u, e.through) && u.Expired(e.now())
+}
+
 // now returns the time through which readers must hide updates. The caller must hold the lock.
 func (e *expiry) now() clock.Timestamp {
 	if e.clock == nil || !e.isUsed {

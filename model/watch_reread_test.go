@@ -3,6 +3,7 @@ package model_test
 import (
 	"context"
 	"fmt"
+	"iter"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -559,4 +560,59 @@ func TestWatchWakesAmongUndecodableValues(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}
+}
+
+// A loop can read a value whose TTL then ends before the node tells the watches of its write.
+func TestWatchReportsValueThatExpiresBeforeItIsNoted(t *testing.T) {
+	t.Parallel()
+	var (
+		set      model.Set[string]
+		counter  model.Counter
+		register model.Register[string]
+	)
+	for name, tt := range map[string]struct {
+		m       driver.Handle
+		write   func() error
+		deleted func() []bool
+	}{
+		"Set": {
+			&set,
+			func() error { return set.AddTTL(ctx, "k", time.Second, "e") },
+			func() []bool { return eventsOf(set.Watch, func(c model.SetChange[string]) bool { return c.Deleted }) },
+		},
+		"Counter": {
+			&counter,
+			func() error { return counter.AddTTL(ctx, "k", 1, time.Second) },
+			func() []bool { return eventsOf(counter.Watch, func(c model.CounterChange) bool { return c.Deleted }) },
+		},
+		"Register": {
+			&register,
+			func() error { return register.SetTTL(ctx, "k", "v", time.Second) },
+			func() []bool {
+				return eventsOf(register.Watch, func(c model.RegisterChange[string]) bool { return len(c.Values) == 0 })
+			},
+		},
+	} {
+		h := &lateHost{Host: testhost.New(tt.m)}
+		must(t, tt.m.Bind(h))
+		h.OnWatch = func() {
+			h.inOneCall(func() {
+				must(t, tt.write())
+				h.overdue = h.Log[0].Expires
+			})
+			h.Expire(2000)
+		}
+
+		if got, want := tt.deleted(), []bool{false, true}; !slices.Equal(got, want) {
+			t.Errorf("%s: the changes have Deleted = %v, want %v", name, got, want)
+		}
+	}
+}
+
+// eventsOf returns the result of f for each change of a watch on a test host.
+func eventsOf[C, R any](watch func(context.Context, model.WatchConfig) iter.Seq[C], f func(C) R) (all []R) {
+	for c := range watch(ctx, model.WatchConfig{}) {
+		all = append(all, f(c))
+	}
+	return all
 }
