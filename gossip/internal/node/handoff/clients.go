@@ -7,7 +7,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// ShareExclusions waits until a member that is staying knows which clients this node has excluded.
+// ShareExclusions waits until a member that is staying knows which clients are excluded.
 // No data depends on that, so it gives up after Timeout, or half of the context's remaining time.
 func (h *Handoff) ShareExclusions(ctx context.Context) {
 	limit := Timeout

@@ -10,6 +10,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
 var allBusyEnds = []busyEnds{{}, {server: true}, {device: true}, {server: true, device: true}}
@@ -142,4 +143,32 @@ func (c crowdedLeave) run(t *testing.T) {
 func TestServerWithManyClientsLeaves(t *testing.T) {
 	t.Parallel()
 	runGrid(t, []crowdedLeave{{endsStreams: false}, {endsStreams: true}}, crowdedLeave.run)
+}
+
+// A server passes on the exclusions of another server's clients, because it may be the only member
+// that has received them.
+func TestSecondServerPassesOnExclusions(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		cfg := gossip.Config{RemoveAfter: time.Minute}
+		fixture.NoReserve(&cfg)
+		servers := startAll(t, net, cfg, "a", "b", "c")
+		last, second, first := servers[0], servers[1], servers[2]
+		const clients = 150 // the exclusions need several messages
+		for i := range clients {
+			device := startOffline(t, fmt.Sprint("device", i))
+			fixture.Must(t, device.data.Set(t.Context(), device.name, i))
+			defer connect(t.Context(), first, device, serving, live)()
+		}
+		fixture.Eventually(t, time.Minute, "the devices' writes", func() bool { return last.data.Len() == clients })
+
+		net.Partition([]string{last.name})
+		fixture.Must(t, first.Leave(t.Context()))
+		net.Heal()
+		fixture.Must(t, second.Leave(t.Context()))
+
+		fixture.Must(t, last.data.Delete(t.Context(), "device0"))
+		awaitCollection(t, last)
+	})
 }
