@@ -19,8 +19,11 @@ func (s *Store) NoteLocal(at disk.Position) {
 // noteRecovered calls NoteLocal if the updates include a write from another incarnation of this
 // node, such as one that a crash has lost and a peer has sent back.
 func (s *Store) noteRecovered(updates []*model.Update, at disk.Position) {
+	// The node gives up its first incarnation if an earlier process has used that ID too.
+	keepsOpener := s.core.Engine.Self() == s.opener
 	isRecovered := func(u *model.Update) bool {
-		return u.Replica.Epoch != s.opener.Epoch && u.Replica.Node == s.opener.Node
+		isOwn := keepsOpener && u.Replica.Epoch == s.opener.Epoch
+		return !isOwn && u.Replica.Node == s.opener.Node
 	}
 	if slices.ContainsFunc(updates, isRecovered) {
 		s.NoteLocal(at)
