@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 45
     # .ci/run installs Debian packages as root. Some tests create namespaces and mount file systems.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     strategy:
       fail-fast: false
@@ -39,7 +39,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - name: Trust the clone, which belongs to the runner's user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run ${{ matrix.steps }}
@@ -58,6 +58,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - run: go run ./examples/cluster
       - run: go test ./...

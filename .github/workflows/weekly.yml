@@ -19,7 +19,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: stable # go.mod names the oldest supported version, which lacks later security fixes
-      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./...
+      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
 
   memberlist: # see gossip/design/dependencies.md
     runs-on: ubuntu-latest

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru"
+	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
@@ -33,12 +33,15 @@ type page struct {
 	noStore     bool // the origin forbids caches to keep it
 }
 
+// A pageLoader returns a page, which it loads only once.
+type pageLoader func() (page, error)
+
 // A cache is one node's part of the sharded cache.
 type cache struct {
 	node    *gossip.Node
 	origin  string
 	members *http.Client // sends requests over calls
-	pages   *lru.Cache   // maps a key to a func() (page, error) that loads it only once
+	pages   *lru.Cache[string, pageLoader]
 }
 
 func newCache(node *gossip.Node, origin string) *cache {
@@ -50,7 +53,7 @@ func newCache(node *gossip.Node, origin string) *cache {
 		return node.Dial(ctx, string(name), service)
 	}
 	transport := &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 32, IdleConnTimeout: time.Minute}
-	pages, _ := lru.New(maxPages) // it fails only if the size is not positive
+	pages, _ := lru.New[string, pageLoader](maxPages) // it fails only if the size is not positive
 	members := &http.Client{Transport: transport, Timeout: loadTimeout + time.Second}
 	return &cache{node: node, origin: strings.TrimSuffix(origin, "/"), members: members, pages: pages}
 }
@@ -87,7 +90,7 @@ func (c *cache) serve(w http.ResponseWriter, r *http.Request) {
 	earlier, shared, _ := c.pages.PeekOrAdd(key, load)
 	if shared {
 		c.pages.Get(key) // marks it as recently used
-		load = earlier.(func() (page, error))
+		load = earlier
 	}
 	p, err := load()
 	if shared && p.noStore { // the page was meant for another request
