@@ -93,7 +93,7 @@ func (c *census) load(ctx context.Context, m member, inv *inventory) {
 }
 
 func readInventory(c *call) (map[Ref]bool, error) {
-	if _, err := c.Write(request{header: header{Op: opInventory}}.encode()); err != nil {
+	if _, err := c.Write(request{Op: opInventory}.encode()); err != nil {
 		return nil, err
 	}
 	if err := readStatus(c); err != nil {

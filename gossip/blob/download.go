@@ -86,7 +86,7 @@ func (d *download) hurry() {
 
 func (d *download) hashList(ctx context.Context) (list []byte, err error) {
 	err = d.fromAnyHolder(ctx, func(node member) error {
-		body, err := d.peers.start(ctx, node, request{header: header{Op: opList, Ref: d.ref}})
+		body, err := d.peers.start(ctx, node, request{Op: opList, Ref: d.ref})
 		if err != nil {
 			return err
 		}
@@ -120,7 +120,7 @@ func (d *download) readChunk(ctx context.Context, list []byte, i int, buf []byte
 		d.noteFailure(d.holder, err)
 	}
 	return d.fromAnyHolder(ctx, func(node member) (err error) {
-		if d.stream, err = d.peers.start(ctx, node, request{header: header{Op: opRead, Ref: d.ref, Chunk: uint32(i)}}); err != nil {
+		if d.stream, err = d.peers.start(ctx, node, request{Op: opRead, Ref: d.ref, Chunk: uint32(i)}); err != nil {
 			return err
 		}
 		d.next = i
@@ -147,7 +147,7 @@ func (d *download) receive(ctx context.Context, node string, list []byte, i int,
 	}
 	// A holder does not verify the chunks of a complete copy as it sends them. Report the damage, so that
 	// the copy stops counting as complete.
-	_ = d.peers.ask(ctx, member{name: node}, request{header: header{Op: opCheck, Ref: d.ref, Chunk: uint32(i)}})
+	_ = d.peers.ask(ctx, member{name: node}, request{Op: opCheck, Ref: d.ref, Chunk: uint32(i)})
 	return fmt.Errorf("chunk %d is damaged", i)
 }
 

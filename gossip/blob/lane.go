@@ -144,7 +144,7 @@ func (n *lane) awaitBetterHolder(ctx context.Context, list []byte, i int) (holde
 // ends first.
 func (n *lane) race(ctx context.Context, store string, list []byte, i int) []byte {
 	d := n.download
-	stream, err := d.peers.start(ctx, member{name: store}, request{header: header{Op: opRead, Ref: d.ref, Chunk: uint32(i)}})
+	stream, err := d.peers.start(ctx, member{name: store}, request{Op: opRead, Ref: d.ref, Chunk: uint32(i)})
 	if err != nil {
 		return nil
 	}

@@ -24,7 +24,7 @@ type holderTest func(context.Context, member) bool
 
 // hasCopy asks a store whether it has a complete copy.
 func (d *download) hasCopy(ctx context.Context, m member) bool {
-	return d.peers.ask(ctx, m, request{header: header{Op: opHas, Ref: d.ref}}) == nil
+	return d.peers.ask(ctx, m, request{Op: opHas, Ref: d.ref}) == nil
 }
 
 // locate returns some stores that pass isHolder, in the order in which this node should read from

@@ -205,7 +205,7 @@ func (g *batchBuilder) addNeeds(needs []message.DigestEntry) ([]message.DigestEn
 			return d.Replica.Compare(id)
 		})
 		if !ok {
-			needs = slices.Insert(needs, i, message.DigestEntry{Entry: clock.Entry{Replica: by.Replica}})
+			needs = slices.Insert(needs, i, message.DigestEntry{Replica: by.Replica})
 		}
 		needs[i].Version = max(needs[i].Version, by.Version)
 	}

@@ -31,7 +31,7 @@ func (st *State) Snapshot(now time.Time) *vector.Vector {
 	at := st.time.ClusterTime(now)
 	rest := st.digest.changed[:0]
 	for i, r := range st.digest.changed {
-		d := message.DigestEntry{Entry: clock.Entry{Replica: r.ID}}
+		d := message.DigestEntry{Replica: r.ID}
 		r.inChanged = false
 		if i > 0 && st.digest.changed[i-1].ID == r.ID {
 			continue // it was released and added again
@@ -86,7 +86,7 @@ func (st *State) WithoutHeld(own *vector.Vector) *vector.Vector {
 
 // EntryOf returns this node's digest entry for a replica.
 func (st *State) EntryOf(id clock.Replica) message.DigestEntry {
-	d := message.DigestEntry{Entry: clock.Entry{Replica: id}}
+	d := message.DigestEntry{Replica: id}
 	if r := st.Lookup(id); r != nil {
 		d.Version = r.Version
 	}

@@ -156,7 +156,7 @@ func (v *Vector) Without(id clock.Replica) *Vector {
 	if v == nil {
 		return nil
 	}
-	return v.With([]message.DigestEntry{{Entry: clock.Entry{Replica: id}}})
+	return v.With([]message.DigestEntry{{Replica: id}})
 }
 
 // appendWith applies diff to v, and appends the resulting nodes, of which there may be none or
