@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"filippo.io/age"
@@ -31,7 +32,7 @@ type vault struct {
 // put encrypts r as a stream, so that the plain text never reaches a disk, and stores it on the given
 // number of nodes.
 func (v vault) put(ctx context.Context, name string, r io.Reader, copies int) error {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	if err != nil {
 		return err
 	}
@@ -66,7 +67,7 @@ func (v vault) get(ctx context.Context, name string, w io.Writer) error {
 	if !ok {
 		return fmt.Errorf("no file is named %q", name)
 	}
-	key, err := age.ParseX25519Identity(file.Key)
+	keys, err := age.ParseIdentities(strings.NewReader(file.Key))
 	if err != nil {
 		return err
 	}
@@ -75,7 +76,7 @@ func (v vault) get(ctx context.Context, name string, w io.Writer) error {
 		return err
 	}
 	defer func() { _ = encrypted.Close() }()
-	plain, err := age.Decrypt(encrypted, key)
+	plain, err := age.Decrypt(encrypted, keys...)
 	if err != nil {
 		return err
 	}
