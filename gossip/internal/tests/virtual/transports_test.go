@@ -124,3 +124,50 @@ func TestWaitForUnnamedSeeds(t *testing.T) {
 		wantHold(t, true, a)
 	})
 }
+
+// lateInbox is a transport whose node notices that it has closed only when the test says so.
+type lateInbox struct {
+	transport.Transport
+	packets chan transport.Packet
+}
+
+func (l lateInbox) Receive() <-chan transport.Packet { return l.packets }
+
+// A closed transport lists no members. They have not left, so the node still waits for them after
+// a restart.
+func TestClosedTransportForgetsNoMember(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net, dir := memnet.New(memnet.Config{}), t.TempDir()
+		noticed := make(chan struct{})
+		delayClose := func(cfg *gossip.Config) {
+			late := lateInbox{cfg.Transport, make(chan transport.Packet)}
+			cfg.Transport = late
+			go func() {
+				for p := range late.Transport.Receive() {
+					late.packets <- p
+				}
+				<-noticed
+				close(late.packets)
+			}()
+		}
+		a := fixture.Start(t, net, "a", fixture.Dir(dir), delayClose)
+		b := fixture.Start(t, net, "b")
+		time.Sleep(time.Minute)
+
+		net.Crash("a")
+		time.Sleep(time.Second)
+		close(noticed)
+		<-a.Done()
+		_ = a.Close() // it reports the loss of the transport
+		b.Set(t, "k", "v")
+
+		net.Partition([]string{"a"}, []string{"b"})
+		a = fixture.Start(t, net, "a", fixture.Dir(dir))
+		time.AfterFunc(time.Second, net.Heal)
+		fixture.Must(t, a.Synced(t.Context()))
+		if !a.Has("k", "v")() {
+			t.Error("a was synced without the data of its stored member")
+		}
+		time.Sleep(time.Second)
+	})
+}
