@@ -3,6 +3,7 @@
 package group_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -60,4 +61,24 @@ func TestReserveEndsWithLostCopy(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A node that leaves in a hurry does not retire its in-memory copy. If it restarts before the
+// others check for departed nodes, only the removal of its entry shows that the copy is gone.
+func TestReserveEndsWithQuickRestart(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		cfg := inMemory
+		cfg.Node.ReportInterval = time.Second // so that the exclusion precedes the next check
+		hosts, copies := c.startWithJob(cfg)
+		time.Sleep(time.Second)
+		expired, cancel := context.WithCancel(t.Context())
+		cancel()
+		_ = hosts[2].node.Leave(expired) // it reports the incomplete handoff
+		time.Sleep(3 * time.Second)
+
+		c.start("c")
+		fixture.Must(t, copies[0].m.Delete(t.Context(), "job"))
+		time.Sleep(pastRemoval)
+		copies[0].mustHaveTombstones("after the restart", 0)
+	})
 }

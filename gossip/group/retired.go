@@ -2,6 +2,8 @@ package group
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -78,6 +80,36 @@ func (g *Group) followRetirements(parents []gossip.Member, waitingFor []string) 
 	for _, node := range nodes {
 		if h.isGivenUp(node) && !h.mayHaveCopy(g.name, node) {
 			_ = g.Retire(h.ctx, node) // it fails if the node was not a member, or has returned
+		}
+	}
+}
+
+// noteErased records whether the latest change of a node's entry is a delete by that node. Unlike a
+// missing entry, which others may have swept, that proves that the copy is gone.
+func (g *Group) noteErased(node string, isErased bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if isErased {
+		g.erased[node] = true
+	} else {
+		delete(g.erased, node)
+	}
+}
+
+// retireErased retires the nodes that have removed their own entries. The group may have excluded
+// one without learning of its departure, and would keep a reserve for it.
+func (g *Group) retireErased() {
+	g.mu.Lock()
+	nodes := slices.Sorted(maps.Keys(g.erased))
+	g.mu.Unlock()
+
+	h := g.host
+	for _, node := range nodes {
+		if _, hasRejoined := h.directory.Get(keyOf(g.name, node)); hasRejoined {
+			continue
+		}
+		if err := g.Retire(h.ctx, node); !errors.Is(err, gossip.ErrAlive) {
+			g.noteErased(node, false)
 		}
 	}
 }
