@@ -32,6 +32,10 @@ func (e entry) equal(other entry) bool {
 		e.Holder == other.Holder && e.Stored == other.Stored && e.Lost == other.Lost && e.Left == other.Left
 }
 
+// mayReturn reports whether the copy can start again after it has stopped. Even the removal of its
+// entry does not rule that out, because a host that opens without its disk removes the entry too.
+func (e entry) mayReturn() bool { return e.Stored && !e.Lost }
+
 // A directory holds the entries of all groups and nodes. It is the model of Space.
 type directory struct {
 	model.Map[entry]

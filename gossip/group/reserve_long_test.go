@@ -82,3 +82,90 @@ func TestReserveEndsWithQuickRestart(t *testing.T) {
 		copies[0].mustHaveTombstones("after the restart", 0)
 	})
 }
+
+// A host can open without its disk, as when a volume was not mounted. It then removes its entry,
+// but the stored copy can still return.
+func TestDeleteWinsOverUnmountedCopy(t *testing.T) {
+	crash := func(h *host) { h.crash() }
+	leave := func(h *host) { fixture.Must(h.t, h.node.Leave(h.t.Context())) }
+
+	for _, tt := range []struct {
+		name   string
+		others group.Config
+		down   time.Duration // before the host opens without its disk
+		stop   func(*host)   // of that host
+	}{
+		{"at once", stored, time.Second, crash},
+		{"after the exclusion", stored, pastRemoval, crash},
+		{"among in-memory copies", inMemory, time.Second, crash},
+		{"and leaves", stored, time.Second, leave},
+		{"after the exclusion, and leaves", stored, pastRemoval, leave},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			inCluster(t, func(t *testing.T, c *cluster) {
+				a := c.start("a").sync("g", tt.others)
+				b := c.start("b").sync("g", tt.others)
+				away := c.start("c")
+				unsent := away.sync("g", stored)
+				fixture.Must(t, a.m.Set(t.Context(), "job", "queued"))
+				time.Sleep(30 * time.Second)
+
+				c.net.Partition([]string{"c"})
+				fixture.Must(t, unsent.m.Set(t.Context(), "job", "running"))
+				away.crash()
+				c.net.Heal()
+				time.Sleep(tt.down)
+
+				empty := c.start("c", func(cfg *group.HostConfig) { cfg.Dir = t.TempDir() })
+				fixture.Must(t, a.m.Delete(t.Context(), "job"))
+				time.Sleep(3 * time.Minute)
+				tt.stop(empty)
+				time.Sleep(pastRemoval)
+
+				returned := c.start("c").sync("g", stored)
+				time.Sleep(3 * time.Minute)
+				for _, r := range []*replica{a, b, returned} {
+					r.mustHave(nil)
+					r.mustHaveTombstones("after the return", 0)
+				}
+			})
+		})
+	}
+}
+
+// A member that restarts and never writes has no incarnation in the version vector, so its earlier
+// retirement seems to be its last.
+func TestReserveOfRestartedReader(t *testing.T) {
+	restartAndCrash := func(c *cluster, h *host) {
+		fixture.Must(c.t, h.node.Leave(c.t.Context()))
+		h = c.start(h.name)
+		h.sync("g", inMemory)
+		time.Sleep(time.Minute)
+		h.crash()
+		time.Sleep(2 * pastRemoval)
+	}
+
+	t.Run("the parent's Retire ends it", func(t *testing.T) {
+		inCluster(t, func(t *testing.T, c *cluster) {
+			hosts, copies := c.startWithJob(inMemory)
+			restartAndCrash(c, hosts[2])
+			fixture.Must(t, copies[0].m.Delete(t.Context(), "job"))
+			hosts[0].retire("c")
+			time.Sleep(pastRemoval)
+			copies[0].mustHaveTombstones("after Retire", 0)
+		})
+	})
+	t.Run("a return without the copy restores the majority", func(t *testing.T) {
+		inCluster(t, func(t *testing.T, c *cluster) {
+			hosts, copies := c.startWithJob(inMemory)
+			fixture.Must(t, copies[1].Leave(t.Context()))
+			restartAndCrash(c, hosts[2])
+			c.start("c")
+			fixture.Must(t, copies[0].m.Delete(t.Context(), "job"))
+			time.Sleep(pastRemoval)
+			if status := copies[0].Status(); len(status.WaitingFor) > 0 {
+				t.Errorf("the group waits for %q: %s", status.WaitingFor, status.Waiting)
+			}
+		})
+	})
+}

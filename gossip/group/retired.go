@@ -78,38 +78,43 @@ func (g *Group) followRetirements(parents []gossip.Member, waitingFor []string) 
 
 	h := g.host
 	for _, node := range nodes {
-		if h.isGivenUp(node) && !h.mayHaveCopy(g.name, node) {
+		mayReturn := h.mayHaveCopy(g.name, node) || parts.Of(g.Node).IsParked(node)
+		if h.isGivenUp(node) && !mayReturn {
 			_ = g.Retire(h.ctx, node) // it fails if the node was not a member, or has returned
 		}
 	}
 }
 
-// noteErased records whether the latest change of a node's entry is a delete by that node. Unlike a
-// missing entry, which others may have swept, that proves that the copy is gone.
-func (g *Group) noteErased(node string, isErased bool) {
+// noteRemoval records whether c, the latest change of a node's entry, is a delete by that node.
+// Unlike a missing entry, which others may have swept, that proves that the copy has stopped.
+func (g *Group) noteRemoval(node string, c model.MapChange[entry]) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if isErased {
-		g.erased[node] = true
+	if c.Deleted && c.Replica.Node == node {
+		g.removed[node] = c.Old
 	} else {
-		delete(g.erased, node)
+		delete(g.removed, node)
 	}
 }
 
-// retireErased retires the nodes that have removed their own entries. The group may have excluded
-// one without learning of its departure, and would keep a reserve for it.
-func (g *Group) retireErased() {
+// retireRemoved retires the nodes that have removed their own entries. The group may have excluded
+// one without learning of its departure, and would keep a reserve even for an in-memory copy.
+func (g *Group) retireRemoved() {
 	g.mu.Lock()
-	nodes := slices.Sorted(maps.Keys(g.erased))
+	removed := maps.Clone(g.removed)
 	g.mu.Unlock()
 
-	h := g.host
-	for _, node := range nodes {
-		if _, hasRejoined := h.directory.Get(keyOf(g.name, node)); hasRejoined {
+	for _, node := range slices.Sorted(maps.Keys(removed)) {
+		if _, hasRejoined := g.host.directory.Get(keyOf(g.name, node)); hasRejoined {
 			continue
 		}
-		if err := g.Retire(h.ctx, node); !errors.Is(err, gossip.ErrAlive) {
-			g.noteErased(node, false)
+		err := g.retire(node, removed[node].mayReturn())
+		if errors.Is(err, gossip.ErrAlive) {
+			continue
 		}
+
+		g.mu.Lock()
+		delete(g.removed, node)
+		g.mu.Unlock()
 	}
 }
