@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
@@ -96,5 +97,70 @@ func TestConfirmReissuedCollectedDelete(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// Peers forget the exchanges of an incarnation that has ended, so the next one must not wait for
+// their answers. Such a wait would exceed the limit, which is in virtual time.
+func TestRenewalAbandonsRequests(t *testing.T) {
+	t.Parallel()
+	const limit = 500 * time.Millisecond
+
+	// The ACK that reveals the retirement also shows that the node is far behind.
+	t.Run("return after retirement", func(t *testing.T) {
+		w, seeded, joiners := newCatchUpWorld(t, 1, 1)
+		server, n := seeded[0], joiners[0]
+		server.e.SetPeer(w.now, n.name, engine.PeerFailed)
+		server.e.Hear([]clock.Replica{n.e.Self()})
+		if err := server.e.Retire(w.now, n.name); err != nil {
+			t.Fatal(err)
+		}
+
+		w.announce()
+		w.send(n, n.e.StartExchange(w.now, server.name))
+		w.drain()
+		wantRenewed(t, n)
+		w.until(limit, "the node has caught up", func() bool { return w.caughtUp(n) })
+	})
+
+	t.Run("catch-up", func(t *testing.T) {
+		w, seeded, joiners := newCatchUpWorld(t, 1, 1)
+		server, n := seeded[0], joiners[0]
+		w.announce()
+		w.send(n, n.e.StartExchange(w.now, server.name))
+		w.until(limit, "the catch-up has begun", n.e.IsCatchingUp)
+
+		w.revealLaterEpoch(t, n, server)
+		w.until(limit, "the node has caught up", func() bool { return w.caughtUp(n) })
+	})
+
+	t.Run("comparison", func(t *testing.T) {
+		w, seeded, _ := newCatchUpWorld(t, 3, 0)
+		n := seeded[1]
+		n.e.RequireResync()
+		w.send(n, n.e.StartExchange(w.now, seeded[0].name))
+		w.until(limit, "the comparison has begun", func() bool { return n.e.Stats().Repairs > 0 })
+
+		w.revealLaterEpoch(t, n, seeded[0])
+		w.until(limit, "the node is clean", n.e.Clean)
+	})
+}
+
+// revealLaterEpoch makes n start a new incarnation, with a message from peer that needs no answer.
+func (w *world) revealLaterEpoch(t *testing.T, n, peer *node) {
+	t.Helper()
+	later := n.e.Self()
+	later.Epoch++
+	m := fin(0)
+	m.From = peer.e.Self()
+	m.Digest.Entries = []message.DigestEntry{entry(later, 0)}
+	w.send(n, inject(t, w, n, m))
+	wantRenewed(t, n)
+}
+
+func wantRenewed(t *testing.T, n *node) {
+	t.Helper()
+	if got := n.e.Stats().Epochs; got != 1 {
+		t.Fatalf("%s has started %d new incarnations, want 1", n.name, got)
 	}
 }
