@@ -133,16 +133,18 @@ func (e *Engine) labelNewSpaces(now time.Time, m *message.Message, limit int) {
 	}
 
 	var s *state.Space
+	seen := map[*state.Space]bool{}
 	for i := range m.Batches {
 		for _, u := range m.Batches[i].Updates {
 			if s != nil && s.Name == u.Space {
 				continue
 			}
 			s = e.state.Space(u.Space)
-			if s == nil || !isRecent(s.FilledAt) {
+			if s == nil || !isRecent(s.FilledAt) || seen[s] {
 				continue
 			}
-			if t, _ := e.typeToSend(s); t.Basis == message.TypeWritten && !slices.Contains(m.Types, t) {
+			seen[s] = true
+			if t, _ := e.typeToSend(s); t.Basis == message.TypeWritten {
 				m.Types = append(m.Types, t)
 			}
 		}
