@@ -43,9 +43,11 @@ func (st *State) ForgetUnusedSpaces() {
 		if !isPresenceType(cmp.Or(s.ModelType, s.otherType)) && !bookkeeping.IsSpace(s.Name) {
 			st.knowsOfData = true // a handoff must still pass on its collected deletes
 		}
-		if s.ModelType != "" {
+		if s.ModelType != "" || s.hadModel {
+			// The name may return with another type, or with updates that no model has seen.
 			s.ModelType = ""
-			st.journal.attach(s) // the name may return with another type
+			s.hadModel = false
+			st.journal.attach(s)
 		}
 		delete(st.spacesByName, s.Name)
 		st.forgottenSpaces++
