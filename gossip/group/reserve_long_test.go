@@ -90,16 +90,18 @@ func TestDeleteWinsOverUnmountedCopy(t *testing.T) {
 	leave := func(h *host) { fixture.Must(h.t, h.node.Leave(h.t.Context())) }
 
 	for _, tt := range []struct {
-		name   string
-		others group.Config
-		down   time.Duration // before the host opens without its disk
-		stop   func(*host)   // of that host
+		name    string
+		others  group.Config
+		hasLeft bool          // the node has left and restarted before its crash
+		down    time.Duration // before the host opens without its disk
+		stop    func(*host)   // of that host
 	}{
-		{"at once", stored, time.Second, crash},
-		{"after the exclusion", stored, pastRemoval, crash},
-		{"among in-memory copies", inMemory, time.Second, crash},
-		{"and leaves", stored, time.Second, leave},
-		{"after the exclusion, and leaves", stored, pastRemoval, leave},
+		{"at once", stored, false, time.Second, crash},
+		{"after the exclusion", stored, false, pastRemoval, crash},
+		{"among in-memory copies", inMemory, false, time.Second, crash},
+		{"and leaves", stored, false, time.Second, leave},
+		{"after the exclusion, and leaves", stored, false, pastRemoval, leave},
+		{"after an earlier retirement", stored, true, pastRemoval, leave},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inCluster(t, func(t *testing.T, c *cluster) {
@@ -107,6 +109,11 @@ func TestDeleteWinsOverUnmountedCopy(t *testing.T) {
 				b := c.start("b").sync("g", tt.others)
 				away := c.start("c")
 				unsent := away.sync("g", stored)
+				if tt.hasLeft {
+					leave(away)
+					away = c.start("c")
+					unsent = away.sync("g", stored)
+				}
 				fixture.Must(t, a.m.Set(t.Context(), "job", "queued"))
 				time.Sleep(30 * time.Second)
 
@@ -163,9 +170,30 @@ func TestReserveOfRestartedReader(t *testing.T) {
 			c.start("c")
 			fixture.Must(t, copies[0].m.Delete(t.Context(), "job"))
 			time.Sleep(pastRemoval)
-			if status := copies[0].Status(); len(status.WaitingFor) > 0 {
-				t.Errorf("the group waits for %q: %s", status.WaitingFor, status.Waiting)
-			}
+			copies[0].mustHaveTombstones("after the return", 0)
 		})
+	})
+}
+
+// A group of two has a majority again once the other node runs without its stored copy, even if
+// that copy's last incarnation has never written.
+func TestMajorityWithoutStoredReader(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		hosts, copies := c.startWithJob(stored)
+		fixture.Must(t, copies[1].Leave(t.Context()))
+		fixture.Must(t, hosts[2].node.Leave(t.Context()))
+		reader := c.start("c")
+		reader.sync("g", stored)
+		time.Sleep(time.Minute)
+		reader.crash()
+		time.Sleep(2 * pastRemoval)
+
+		c.start("c", func(cfg *group.HostConfig) { cfg.Dir = t.TempDir() })
+		fixture.Must(t, copies[0].m.Delete(t.Context(), "job"))
+		time.Sleep(pastRemoval)
+		if status := copies[0].Status(); len(status.WaitingFor) > 0 {
+			t.Errorf("the group waits for %q: %s", status.WaitingFor, status.Waiting)
+		}
+		copies[0].mustHaveTombstones("while the disk may return", 1)
 	})
 }
