@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -25,16 +26,21 @@ type entry struct {
 	Stored bool `msgpack:"s,omitempty"` // the copy is on disk; gossip.Node.Leave reads this field too
 	Lost   bool `msgpack:"l,omitempty"` // Host.Forget has declared the copy lost, and the members should retire it
 	Left   bool `msgpack:"x,omitempty"` // the stored copy was stopped after a handoff
+
+	// Missing reports that the node's host has opened without its stored copy, which may return with
+	// its disk. Such an entry has no other field set, and lists no member. Deleting it instead would
+	// tell the group that the copy was erased. It expires with the group's reserve for the copy.
+	Missing bool `msgpack:"m,omitempty"`
 }
 
 func (e entry) equal(other entry) bool {
 	return e.Run == other.Run && string(e.Process) == string(other.Process) &&
-		e.Holder == other.Holder && e.Stored == other.Stored && e.Lost == other.Lost && e.Left == other.Left
+		e.Holder == other.Holder && e.Stored == other.Stored && e.Lost == other.Lost && e.Left == other.Left &&
+		e.Missing == other.Missing
 }
 
-// mayReturn reports whether the copy can start again after it has stopped. Even the removal of its
-// entry does not rule that out, because a host that opens without its disk removes the entry too.
-func (e entry) mayReturn() bool { return e.Stored && !e.Lost }
+// mayReturn reports whether the copy can start again after it has stopped.
+func (e entry) mayReturn() bool { return e.Missing || e.Stored && !e.Lost }
 
 // A directory holds the entries of all groups and nodes. It is the model of Space.
 type directory struct {
@@ -62,11 +68,17 @@ func (d *directory) Get(key string) (entry, bool) {
 	return e, ok
 }
 
-// entries returns the entries of a group by node, in order of name.
+// lists reports whether a node has an entry for a group, other than that of a missing copy.
+func (d *directory) lists(group, node string) bool {
+	e, ok := d.Get(keyOf(group, node))
+	return ok && !e.Missing
+}
+
+// entries returns the entries of a group by node, in order of name. It omits the missing copies.
 func (d *directory) entries(group string) iter.Seq2[string, entry] {
 	return func(yield func(string, entry) bool) {
 		for key, e := range d.Prefix(keyOf(group, "")) {
-			if _, node := splitKey(key); !yield(node, e) {
+			if _, node := splitKey(key); !e.Missing && !yield(node, e) {
 				return
 			}
 		}
@@ -87,7 +99,7 @@ func groupsIn(entries iter.Seq2[string, entry]) iter.Seq[string] {
 		previous := ""
 		for key, e := range entries {
 			group, _ := splitKey(key)
-			if e.Lost || group == previous {
+			if e.Lost || e.Missing || group == previous {
 				continue
 			}
 			if !yield(group) {
@@ -110,9 +122,9 @@ func (d *directory) holders(group, self string, onlyStored bool) (nodes []string
 
 // correct makes an entry equal to the result of want, or deletes it if want returns false. The last
 // call of want has the parent locked, so concurrent corrections cannot undo a later state.
-func (d *directory) correct(ctx context.Context, key string, want func() (entry, bool)) error {
+func (d *directory) correct(ctx context.Context, key string, want func(old entry) (entry, bool)) error {
 	isRight := func(old entry, exists bool) bool {
-		e, ok := want()
+		e, ok := want(old)
 		return ok == exists && e.equal(old)
 	}
 	// A correction that is in flight can still change an entry that looks right. The watch then
@@ -121,11 +133,19 @@ func (d *directory) correct(ctx context.Context, key string, want func() (entry,
 		return nil
 	}
 	return d.Edit(ctx, func(edit *model.MapEdit[entry]) error {
-		if e, ok := want(); ok {
+		old, _ := edit.Get(key)
+		e, ok := want(old)
+		switch {
+		case !ok:
+			edit.Delete(key)
+			return nil
+		case e.Missing:
+			return edit.SetTTL(key, e, engine.MaxAbsence)
+		case old.Missing:
+			return edit.SetTTL(key, e, 0) // Set would keep the old expiry time
+		default:
 			return edit.Set(key, e)
 		}
-		edit.Delete(key)
-		return nil
 	})
 }
 
@@ -195,7 +215,7 @@ func (s *sweeper) sweep(ctx context.Context) (next time.Time) {
 }
 
 func (s *sweeper) isStale(group, node string, e entry) bool {
-	if s.isLive(node, e) {
+	if e.Missing || s.isLive(node, e) {
 		return false
 	}
 	if !e.Stored {

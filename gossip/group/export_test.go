@@ -19,3 +19,9 @@ func NewDirectory() (_ model.Handle, has func(key string) bool) {
 		return ok
 	}
 }
+
+// EntryExpires reports whether a node's entry for a group has a TTL.
+func (h *Host) EntryExpires(group, node string) bool {
+	_, expires, _ := h.directory.GetWithExpiry(keyOf(group, node))
+	return !expires.IsZero()
+}

@@ -30,6 +30,45 @@ func TestNoReserveForErasedCopy(t *testing.T) {
 	}
 }
 
+// A member can miss the retirement of an erased copy, and see only that its entry is gone.
+func TestNoReserveForCopyErasedInPartition(t *testing.T) {
+	t.Run("nobody hears of it", func(t *testing.T) {
+		inCluster(t, func(t *testing.T, c *cluster) {
+			_, copies := c.startWithJob(stored)
+			c.net.Partition([]string{"c"})
+			fixture.Must(t, copies[2].Drop(t.Context()))
+			c.net.Heal()
+
+			fixture.Must(t, copies[0].m.Delete(t.Context(), "job"))
+			time.Sleep(pastRemoval)
+			copies[0].mustHaveTombstones("after the partition", 0)
+		})
+	})
+
+	for name, erase := range map[string]func(*host, *replica){
+		"group leaves": func(h *host, r *replica) { fixture.Must(h.t, r.Leave(h.t.Context())) },
+		"parent is decommissioned": func(h *host, _ *replica) {
+			fixture.Must(h.t, h.node.Decommission(h.t.Context()))
+		},
+	} {
+		t.Run(name+", and the successor stops", func(t *testing.T) {
+			inCluster(t, func(t *testing.T, c *cluster) {
+				hosts, copies := c.startWithJob(stored)
+				c.net.Partition([]string{"a"})
+				erase(hosts[2], copies[2])
+				fixture.Must(t, copies[1].Close())
+				c.net.Heal()
+				time.Sleep(3 * time.Minute)
+
+				hosts[1].sync("g", stored)
+				fixture.Must(t, copies[0].m.Delete(t.Context(), "job"))
+				time.Sleep(pastRemoval)
+				copies[0].mustHaveTombstones("after the partition", 0)
+			})
+		})
+	}
+}
+
 func TestReserveEndsWithLostCopy(t *testing.T) {
 	crash := func(h *host) { h.crash() }
 	leave := func(h *host) { fixture.Must(h.t, h.node.Leave(h.t.Context())) }
@@ -83,8 +122,8 @@ func TestReserveEndsWithQuickRestart(t *testing.T) {
 	})
 }
 
-// A host can open without its disk, as when a volume was not mounted. It then removes its entry,
-// but the stored copy can still return.
+// A host can open without its disk, as when a volume was not mounted. It is then no longer a
+// member, but the stored copy can still return.
 func TestDeleteWinsOverUnmountedCopy(t *testing.T) {
 	crash := func(h *host) { h.crash() }
 	leave := func(h *host) { fixture.Must(h.t, h.node.Leave(h.t.Context())) }
@@ -134,6 +173,74 @@ func TestDeleteWinsOverUnmountedCopy(t *testing.T) {
 				for _, r := range []*replica{a, b, returned} {
 					r.mustHave(nil)
 					r.mustHaveTombstones("after the return", 0)
+				}
+			})
+		})
+	}
+}
+
+// An in-memory member keeps its deletes for a stored copy that it has never seen listed.
+func TestDeleteWinsOverUnmountedCopyOnNewMember(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		first := c.start("a").sync("g", inMemory)
+		away := c.start("c")
+		unsent := away.sync("g", stored)
+		fixture.Must(t, first.m.Set(t.Context(), "job", "queued"))
+		time.Sleep(35 * time.Second) // so that the first member leaves between two of its checks
+
+		c.net.Partition([]string{"c"})
+		fixture.Must(t, unsent.m.Set(t.Context(), "job", "running"))
+		away.crash()
+		c.net.Heal()
+		empty := c.start("c", func(cfg *group.HostConfig) { cfg.Dir = t.TempDir() })
+		time.Sleep(time.Second)
+
+		late := c.start("b").sync("g", inMemory)
+		fixture.Must(t, first.Leave(t.Context()))
+		fixture.Must(t, late.m.Delete(t.Context(), "job"))
+		time.Sleep(pastRemoval)
+		empty.crash()
+
+		returned := c.start("c").sync("g", stored)
+		time.Sleep(3 * time.Minute)
+		late.mustHave(nil)
+		returned.mustHave(nil)
+	})
+}
+
+// A missing copy is not a member. Its entry expires, but the entry that replaces it must not.
+func TestEntryOfUnmountedCopy(t *testing.T) {
+	for name, replace := range map[string]func(*cluster, *host){
+		"the disk returns": func(c *cluster, empty *host) {
+			empty.crash()
+			c.start("c")
+		},
+		"the host joins again": func(_ *cluster, empty *host) { empty.sync("g", stored) },
+		"the copy is forgotten": func(c *cluster, empty *host) {
+			fixture.Must(c.t, empty.Forget(c.t.Context(), "g", "c"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, func(t *testing.T, c *cluster) {
+				a := c.start("a")
+				away := c.start("c")
+				away.sync("g", stored)
+				time.Sleep(30 * time.Second)
+				away.crash()
+
+				empty := c.start("c", func(cfg *group.HostConfig) { cfg.Dir = t.TempDir() })
+				time.Sleep(pastRemoval)
+				if members, groups := a.Members("g"), a.Groups(); len(members)+len(groups) > 0 {
+					t.Errorf("the members are %v and the groups are %q, want none", members, groups)
+				}
+				if !a.EntryExpires("g", "c") {
+					t.Error("the missing copy has no entry that expires")
+				}
+
+				replace(c, empty)
+				time.Sleep(time.Minute)
+				if a.EntryExpires("g", "c") {
+					t.Error("the new entry expires")
 				}
 			})
 		})

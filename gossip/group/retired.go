@@ -78,43 +78,40 @@ func (g *Group) followRetirements(parents []gossip.Member, waitingFor []string) 
 
 	h := g.host
 	for _, node := range nodes {
-		mayReturn := h.mayHaveCopy(g.name, node) || parts.Of(g.Node).IsParked(node)
+		e, _ := h.directory.Get(keyOf(g.name, node))
+		mayReturn := e.Missing || h.mayHaveCopy(g.name, node) || parts.Of(g.Node).IsParked(node)
 		if h.isGivenUp(node) && !mayReturn {
 			_ = g.Retire(h.ctx, node) // it fails if the node was not a member, or has returned
 		}
 	}
 }
 
-// noteRemoval records whether c, the latest change of a node's entry, is a delete by that node.
-// Unlike a missing entry, which others may have swept, that proves that the copy has stopped.
-func (g *Group) noteRemoval(node string, c model.MapChange[entry]) {
+// noteErased records whether the latest change of a node's entry is a delete by that node. Unlike
+// the lack of an entry, which others may have swept, that proves that the copy is gone.
+func (g *Group) noteErased(node string, isErased bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if c.Deleted && c.Replica.Node == node {
-		g.removed[node] = c.Old
+	if isErased {
+		g.erased[node] = true
 	} else {
-		delete(g.removed, node)
+		delete(g.erased, node)
 	}
 }
 
-// retireRemoved retires the nodes that have removed their own entries. The group may have excluded
-// one without learning of its departure, and would keep a reserve even for an in-memory copy.
-func (g *Group) retireRemoved() {
+// retireErased retires the nodes that have removed their own entries. The group may have excluded
+// one without learning of its departure, and would keep a reserve for it.
+func (g *Group) retireErased() {
 	g.mu.Lock()
-	removed := maps.Clone(g.removed)
+	nodes := slices.Sorted(maps.Keys(g.erased))
 	g.mu.Unlock()
 
-	for _, node := range slices.Sorted(maps.Keys(removed)) {
-		if _, hasRejoined := g.host.directory.Get(keyOf(g.name, node)); hasRejoined {
+	h := g.host
+	for _, node := range nodes {
+		if _, hasRejoined := h.directory.Get(keyOf(g.name, node)); hasRejoined {
 			continue
 		}
-		err := g.retire(node, removed[node].mayReturn())
-		if errors.Is(err, gossip.ErrAlive) {
-			continue
+		if err := g.Retire(h.ctx, node); !errors.Is(err, gossip.ErrAlive) {
+			g.noteErased(node, false)
 		}
-
-		g.mu.Lock()
-		delete(g.removed, node)
-		g.mu.Unlock()
 	}
 }

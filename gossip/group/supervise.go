@@ -162,13 +162,19 @@ func (g *Group) finish() {
 	defer close(g.stopped)
 	h := g.host
 	_ = g.Node.Close() // waits for the store to close; the call that stopped the node has the error
+	isErased := false
 	if g.isErased() && h.copyOf(g.name).stored {
 		g.eraseErr = h.eraseStored(g.name)
+		isErased = !h.copyOf(g.name).stored
 	}
 	// A node's start time in milliseconds is its epoch, which the next run must not share.
 	time.Sleep(min(time.Until(g.started.Add(time.Millisecond)), time.Millisecond))
 	h.relinquish(g.name)
 	ctx, cancel := context.WithTimeout(h.ctx, publishTimeout)
 	defer cancel()
-	_ = h.publish(ctx, g.name) // the host tries again
+	if isErased {
+		_ = h.correctEntry(ctx, g.name, true) // after a failure, the host lists the copy as missing
+	} else {
+		_ = h.publish(ctx, g.name) // the host tries again
+	}
 }
