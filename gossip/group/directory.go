@@ -28,8 +28,8 @@ type entry struct {
 	Left   bool `msgpack:"x,omitempty"` // the stored copy was stopped after a handoff
 
 	// Missing reports that the node's host has opened without its stored copy, which may return with
-	// its disk. Such an entry has no other field set, and lists no member. Deleting it instead would
-	// tell the group that the copy was erased. It expires with the group's reserve for the copy.
+	// its disk. Such an entry has no other field set, and lists no member. A delete would tell the
+	// group that the copy was erased.
 	Missing bool `msgpack:"m,omitempty"`
 }
 
@@ -134,18 +134,11 @@ func (d *directory) correct(ctx context.Context, key string, want func(old entry
 	}
 	return d.Edit(ctx, func(edit *model.MapEdit[entry]) error {
 		old, _ := edit.Get(key)
-		e, ok := want(old)
-		switch {
-		case !ok:
-			edit.Delete(key)
-			return nil
-		case e.Missing:
-			return edit.SetTTL(key, e, engine.MaxAbsence)
-		case old.Missing:
-			return edit.SetTTL(key, e, 0) // Set would keep the old expiry time
-		default:
+		if e, ok := want(old); ok {
 			return edit.Set(key, e)
 		}
+		edit.Delete(key)
+		return nil
 	})
 }
 
@@ -171,12 +164,22 @@ type sweeper struct {
 	since       map[string]time.Time // when each such entry was first seen
 }
 
+func (h *Host) newSweeper() *sweeper {
+	return &sweeper{
+		directory: &h.directory, after: h.cfg.RemoveAfter,
+		isLive: h.isLive, excludedFor: h.parent.ExcludedFor, giveUpTime: h.giveUpTime,
+	}
+}
+
 // sweep checks all entries. An entry that it fails to delete is due again in the next call.
 // It returns when the next copy of a retired node is to be given up, or zero if there is none.
-func (s *sweeper) sweep(ctx context.Context) (next time.Time) {
-	now := time.Now()
+func (s *sweeper) sweep(ctx context.Context, now time.Time) (next time.Time) {
 	since := map[string]time.Time{}
 	for key, e := range s.directory.All() {
+		if e.Missing {
+			s.sweepMissing(ctx, key, now)
+			continue
+		}
 		group, node := splitKey(key)
 		if !s.isStale(group, node, e) {
 			continue
@@ -214,8 +217,20 @@ func (s *sweeper) sweep(ctx context.Context) (next time.Time) {
 	return next
 }
 
+// sweepMissing deletes the entry of a missing copy once no group keeps a reserve for it. Its own
+// node must not, because that would prove an erasure. A TTL would not do, because release 0.13
+// keeps it when it overwrites the entry.
+func (s *sweeper) sweepMissing(ctx context.Context, key string, now time.Time) {
+	_, node := splitKey(key)
+	written, ok, _ := s.directory.Lookup(key) // sweep has just decoded it
+	isOld := now.Sub(written.Time.Time()) >= max(engine.MaxAbsence, s.after)
+	if ok && isOld && node != s.directory.host.self.Name {
+		_ = s.directory.remove(ctx, key, entry{Missing: true}) // the next sweep tries again
+	}
+}
+
 func (s *sweeper) isStale(group, node string, e entry) bool {
-	if e.Missing || s.isLive(node, e) {
+	if s.isLive(node, e) {
 		return false
 	}
 	if !e.Stored {

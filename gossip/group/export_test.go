@@ -1,6 +1,10 @@
 package group
 
-import "github.com/insecure-scuttlebutt/scuttlebutt/model"
+import (
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
 
 // DropMessages drops the messages that arrive for g, as a full queue does, until resume is called. The
 // member stays live.
@@ -12,7 +16,7 @@ func (g *Group) DropMessages() (resume func()) {
 
 // NewDirectory returns a directory that is not attached, and a function that looks up its keys.
 func NewDirectory() (_ model.Handle, has func(key string) bool) {
-	d := new(directory)
+	d := &directory{host: new(Host)}
 	d.Codec, _ = model.DefaultCodec[entry]() // Bind reports the same error
 	return d, func(key string) bool {
 		_, ok := d.Get(key)
@@ -20,8 +24,8 @@ func NewDirectory() (_ model.Handle, has func(key string) bool) {
 	}
 }
 
-// EntryExpires reports whether a node's entry for a group has a TTL.
-func (h *Host) EntryExpires(group, node string) bool {
-	_, expires, _ := h.directory.GetWithExpiry(keyOf(group, node))
-	return !expires.IsZero()
+// SweepAt sweeps the directory once, as if the time were now, and returns the number of entries.
+func (h *Host) SweepAt(now time.Time) int {
+	h.newSweeper().sweep(h.ctx, now)
+	return h.directory.Len()
 }

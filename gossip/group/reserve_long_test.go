@@ -31,8 +31,8 @@ func TestNoReserveForErasedCopy(t *testing.T) {
 }
 
 // A member can miss the retirement of an erased copy, and see only that its entry is gone.
-func TestNoReserveForCopyErasedInPartition(t *testing.T) {
-	t.Run("nobody hears of it", func(t *testing.T) {
+func TestNoReserveForCopyErasedUnnoticed(t *testing.T) {
+	t.Run("it is cut off", func(t *testing.T) {
 		inCluster(t, func(t *testing.T, c *cluster) {
 			_, copies := c.startWithJob(stored)
 			c.net.Partition([]string{"c"})
@@ -42,6 +42,21 @@ func TestNoReserveForCopyErasedInPartition(t *testing.T) {
 			fixture.Must(t, copies[0].m.Delete(t.Context(), "job"))
 			time.Sleep(pastRemoval)
 			copies[0].mustHaveTombstones("after the partition", 0)
+		})
+	})
+
+	t.Run("the only other member is stopped", func(t *testing.T) {
+		inCluster(t, func(t *testing.T, c *cluster) {
+			hosts, copies := c.startWithJob(stored)
+			fixture.Must(t, copies[1].Leave(t.Context()))
+			fixture.Must(t, copies[0].Close())
+			fixture.Must(t, copies[2].Drop(t.Context()))
+			time.Sleep(pastRemoval)
+
+			a := hosts[0].sync("g", stored)
+			fixture.Must(t, a.m.Delete(t.Context(), "job"))
+			time.Sleep(pastRemoval)
+			a.mustHaveTombstones("after the restart", 0)
 		})
 	})
 
@@ -127,6 +142,7 @@ func TestReserveEndsWithQuickRestart(t *testing.T) {
 func TestDeleteWinsOverUnmountedCopy(t *testing.T) {
 	crash := func(h *host) { h.crash() }
 	leave := func(h *host) { fixture.Must(h.t, h.node.Leave(h.t.Context())) }
+	decommission := func(h *host) { fixture.Must(h.t, h.node.Decommission(h.t.Context())) }
 
 	for _, tt := range []struct {
 		name    string
@@ -141,6 +157,7 @@ func TestDeleteWinsOverUnmountedCopy(t *testing.T) {
 		{"and leaves", stored, false, time.Second, leave},
 		{"after the exclusion, and leaves", stored, false, pastRemoval, leave},
 		{"after an earlier retirement", stored, true, pastRemoval, leave},
+		{"and is decommissioned", stored, false, time.Second, decommission},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inCluster(t, func(t *testing.T, c *cluster) {
@@ -208,43 +225,53 @@ func TestDeleteWinsOverUnmountedCopyOnNewMember(t *testing.T) {
 	})
 }
 
-// A missing copy is not a member. Its entry expires, but the entry that replaces it must not.
+// A missing copy is not a member. Its entry stays for as long as a reserve can, and its own host
+// never deletes it, because that would prove an erasure.
 func TestEntryOfUnmountedCopy(t *testing.T) {
-	for name, replace := range map[string]func(*cluster, *host){
-		"the disk returns": func(c *cluster, empty *host) {
-			empty.crash()
-			c.start("c")
-		},
-		"the host joins again": func(_ *cluster, empty *host) { empty.sync("g", stored) },
-		"the copy is forgotten": func(c *cluster, empty *host) {
-			fixture.Must(c.t, empty.Forget(c.t.Context(), "g", "c"))
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inCluster(t, func(t *testing.T, c *cluster) {
-				a := c.start("a")
-				away := c.start("c")
-				away.sync("g", stored)
-				time.Sleep(30 * time.Second)
-				away.crash()
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a := c.start("a")
+		away := c.start("c")
+		away.sync("g", stored)
+		time.Sleep(30 * time.Second)
+		away.crash()
 
-				empty := c.start("c", func(cfg *group.HostConfig) { cfg.Dir = t.TempDir() })
-				time.Sleep(pastRemoval)
-				if members, groups := a.Members("g"), a.Groups(); len(members)+len(groups) > 0 {
-					t.Errorf("the members are %v and the groups are %q, want none", members, groups)
-				}
-				if !a.EntryExpires("g", "c") {
-					t.Error("the missing copy has no entry that expires")
-				}
+		empty := c.start("c", func(cfg *group.HostConfig) { cfg.Dir = t.TempDir() })
+		time.Sleep(pastRemoval)
+		if members, groups := a.Members("g"), a.Groups(); len(members)+len(groups) > 0 {
+			t.Errorf("the members are %v and the groups are %q, want none", members, groups)
+		}
 
-				replace(c, empty)
-				time.Sleep(time.Minute)
-				if a.EntryExpires("g", "c") {
-					t.Error("the new entry expires")
-				}
-			})
-		})
-	}
+		const day = 24 * time.Hour
+		for _, tt := range []struct {
+			sweeper *host
+			after   time.Duration
+			want    int
+		}{{a, 29 * day, 1}, {empty, 31 * day, 1}, {a, 31 * day, 0}} {
+			if got := tt.sweeper.SweepAt(time.Now().Add(tt.after)); got != tt.want {
+				t.Errorf("after %v, %s keeps %d entries, want %d", tt.after, tt.sweeper.name, got, tt.want)
+			}
+		}
+	})
+}
+
+// A group of two has a majority again once the other copy is missing, even if its host then fails.
+func TestMajorityWithoutUnmountedCopy(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		hosts, copies := c.startWithJob(stored)
+		fixture.Must(t, copies[1].Leave(t.Context()))
+		time.Sleep(5 * time.Second) // so that the host runs between two of the member's checks
+		hosts[2].crash()
+		empty := c.start("c", func(cfg *group.HostConfig) { cfg.Dir = t.TempDir() })
+		time.Sleep(5 * time.Second)
+		empty.crash()
+
+		fixture.Must(t, copies[0].m.Delete(t.Context(), "job"))
+		time.Sleep(pastRemoval)
+		if status := copies[0].Status(); len(status.WaitingFor) > 0 {
+			t.Errorf("the group waits for %q: %s", status.WaitingFor, status.Waiting)
+		}
+		copies[0].mustHaveTombstones("while the disk may return", 1)
+	})
 }
 
 // A member that restarts and never writes has no incarnation in the version vector, so its earlier

@@ -2,8 +2,6 @@ package group
 
 import (
 	"context"
-	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -66,8 +64,9 @@ func (h *Host) publishIncarnation(ctx context.Context) error {
 	})
 }
 
-// followRetirements retires, in a synced group, the nodes whose copies have been given up. The
-// parent may no longer list them among its members, so it also checks those that the group awaits.
+// followRetirements retires, in a synced group, the nodes whose copies are missing or have been
+// given up. The parent may no longer list them among its members, so it also checks those that the
+// group awaits.
 func (g *Group) followRetirements(parents []gossip.Member, waitingFor []string) {
 	nodes := slices.Concat(waitingFor, parts.Of(g.Node).MissingVoters())
 	for _, m := range parents {
@@ -78,40 +77,13 @@ func (g *Group) followRetirements(parents []gossip.Member, waitingFor []string) 
 
 	h := g.host
 	for _, node := range nodes {
-		e, _ := h.directory.Get(keyOf(g.name, node))
-		mayReturn := e.Missing || h.mayHaveCopy(g.name, node) || parts.Of(g.Node).IsParked(node)
-		if h.isGivenUp(node) && !mayReturn {
-			_ = g.Retire(h.ctx, node) // it fails if the node was not a member, or has returned
-		}
-	}
-}
-
-// noteErased records whether the latest change of a node's entry is a delete by that node. Unlike
-// the lack of an entry, which others may have swept, that proves that the copy is gone.
-func (g *Group) noteErased(node string, isErased bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if isErased {
-		g.erased[node] = true
-	} else {
-		delete(g.erased, node)
-	}
-}
-
-// retireErased retires the nodes that have removed their own entries. The group may have excluded
-// one without learning of its departure, and would keep a reserve for it.
-func (g *Group) retireErased() {
-	g.mu.Lock()
-	nodes := slices.Sorted(maps.Keys(g.erased))
-	g.mu.Unlock()
-
-	h := g.host
-	for _, node := range nodes {
-		if _, hasRejoined := h.directory.Get(keyOf(g.name, node)); hasRejoined {
+		if e, _ := h.directory.Get(keyOf(g.name, node)); e.Missing {
+			g.retireDeparted(node)
 			continue
 		}
-		if err := g.Retire(h.ctx, node); !errors.Is(err, gossip.ErrAlive) {
-			g.noteErased(node, false)
+		mayReturn := h.mayHaveCopy(g.name, node) || parts.Of(g.Node).IsParked(node)
+		if h.isGivenUp(node) && !mayReturn {
+			_ = g.Retire(h.ctx, node) // it fails if the node was not a member, or has returned
 		}
 	}
 }

@@ -173,7 +173,7 @@ func (g *Group) finish() {
 	ctx, cancel := context.WithTimeout(h.ctx, publishTimeout)
 	defer cancel()
 	if isErased {
-		_ = h.correctEntry(ctx, g.name, true) // after a failure, the host lists the copy as missing
+		_ = h.correctEntry(ctx, g.name, true) // if this fails, the host later marks the copy as missing
 	} else {
 		_ = h.publish(ctx, g.name) // the host tries again
 	}

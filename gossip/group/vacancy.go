@@ -65,8 +65,12 @@ func (d *directory) Apply(u *model.Update) model.Effect {
 	d.vacancies.mu.Lock()
 	defer d.vacancies.mu.Unlock()
 	effect := d.Map.Apply(u)
+	if effect.Redundant {
+		return effect
+	}
+
+	d.host.noteErasure(u)
 	switch {
-	case effect.Redundant:
 	case d.listsHolder(u):
 		d.vacancies.remove(u.Key)
 	case u.IsTombstone(), slices.ContainsFunc(effect.Superseded, d.listsHolder):
