@@ -1,0 +1,88 @@
+package virtual
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+)
+
+// A cluster does not end while a member that has left keeps its directory. A node without one must
+// therefore report the writes that it made during that member's restart.
+func TestStopWhileStoredMemberRestarts(t *testing.T) {
+	t.Parallel()
+	type stop = func(*gossip.Node, context.Context) error
+	leave := (*gossip.Node).Leave
+	closeNode := func(n *gossip.Node, _ context.Context) error { return n.Close() }
+
+	for _, tt := range []struct {
+		name    string
+		writes  bool // after the server has left
+		retires bool // the server
+		want    error
+	}{
+		{"late write", true, false, gossip.ErrNotHandedOver},
+		{"no late write", false, false, nil},
+		{"retired server", true, true, nil},
+	} {
+		for call, stopTool := range map[string]stop{"Leave": leave, "Close": closeNode} {
+			t.Run(tt.name+"/"+call, func(t *testing.T) {
+				bubble.Test(t, func(t *testing.T) {
+					net := memnet.New(memnet.Config{})
+					server := fixture.Start(t, net, "server", fixture.Dir(t.TempDir()))
+					tool := fixture.Start(t, net, "tool")
+					server.Set(t, "theirs", "v")
+					tool.Set(t, "early", "v")
+					fixture.Eventually(t, time.Minute, "both have the keys", fixture.HaveLen(2, server, tool))
+
+					fixture.Must(t, server.Leave(t.Context()))
+					time.Sleep(time.Second)
+					if tt.retires {
+						fixture.Must(t, tool.Retire(t.Context(), "server"))
+					}
+					if tt.writes {
+						tool.Set(t, "late", "v")
+					}
+
+					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+					defer cancel()
+					began := time.Now()
+					err := stopTool(tool.Node, ctx)
+					t.Log(err)
+					if took := time.Since(began); !errors.Is(err, tt.want) || took > time.Second {
+						t.Errorf("%s = %v after %v, want %v within 1s", call, err, took, tt.want)
+					}
+				})
+			})
+		}
+	}
+}
+
+// Even an empty node cannot remove itself from a cluster whose other members are all restarting.
+func TestDecommissionWhileStoredMemberRestarts(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		dir := fixture.Dir(t.TempDir())
+		a := fixture.Start(t, net, "a", dir)
+		b := fixture.Start(t, net, "b", fixture.Dir(t.TempDir()))
+		time.Sleep(time.Minute)
+		fixture.Must(t, a.Leave(t.Context()))
+		time.Sleep(time.Second)
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := b.Decommission(ctx); !errors.Is(err, gossip.ErrNotHandedOver) {
+			t.Fatalf("Decommission = %v during the restart, want ErrNotHandedOver", err)
+		}
+
+		fixture.Start(t, net, "a", dir)
+		time.Sleep(10 * time.Second)
+		fixture.Must(t, b.Decommission(ctx))
+	})
+}
