@@ -217,9 +217,9 @@ func (s *sweeper) sweep(ctx context.Context, now time.Time) (next time.Time) {
 	return next
 }
 
-// sweepMissing deletes the entry of a missing copy once no group keeps a reserve for it. Its own
-// node must not, because that would prove an erasure. A TTL would not do, because release 0.13
-// keeps it when it overwrites the entry.
+// sweepMissing deletes the entry of a missing copy once it is as old as the longest reserve. The
+// entry's own node never deletes it, because that would signal an erasure. The entry has no TTL,
+// because release 0.13 would keep the TTL when it overwrites the entry.
 func (s *sweeper) sweepMissing(ctx context.Context, key string, now time.Time) {
 	_, node := splitKey(key)
 	written, ok, _ := s.directory.Lookup(key) // sweep has just decoded it

@@ -3,6 +3,7 @@ package virtual
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -53,7 +54,6 @@ func TestStopWhileStoredMemberRestarts(t *testing.T) {
 					defer cancel()
 					began := time.Now()
 					err := stopTool(tool.Node, ctx)
-					t.Log(err)
 					if took := time.Since(began); !errors.Is(err, tt.want) || took > time.Second {
 						t.Errorf("%s = %v after %v, want %v within 1s", call, err, took, tt.want)
 					}
@@ -77,12 +77,60 @@ func TestDecommissionWhileStoredMemberRestarts(t *testing.T) {
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := b.Decommission(ctx); !errors.Is(err, gossip.ErrNotHandedOver) {
-			t.Fatalf("Decommission = %v during the restart, want ErrNotHandedOver", err)
+		if err := b.Decommission(ctx); !errors.Is(err, gossip.ErrNotHandedOver) || !strings.Contains(err.Error(), `"a"`) {
+			t.Fatalf("Decommission = %v during the restart, want an ErrNotHandedOver that names a", err)
 		}
 
 		fixture.Start(t, net, "a", dir)
 		time.Sleep(10 * time.Second)
 		fixture.Must(t, b.Decommission(ctx))
+	})
+}
+
+// A member that is leaving may store a write without acknowledging it.
+func TestStopAfterWriteToLeavingMember(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		net := slowNetwork(time.Millisecond)
+		dir := fixture.Dir(t.TempDir())
+		server := fixture.Start(t, net, "server", dir)
+		tool := fixture.Start(t, net, "tool")
+		time.Sleep(time.Minute)
+
+		tool.Set(t, "k", "v")
+		fixture.Must(t, server.Leave(t.Context()))
+		time.Sleep(time.Second)
+		fixture.Must(t, tool.Leave(t.Context()))
+		if !fixture.Start(t, net, "server", dir).Has("k", "v")() {
+			t.Error("the server lacks the write")
+		}
+	})
+}
+
+// A device learns which servers have left, but is not a member of their cluster.
+func TestDeviceExpectsNoServer(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a := fixture.Start(t, net, "a", fixture.Dir(t.TempDir()))
+		b := fixture.Start(t, net, "b", fixture.Dir(t.TempDir()))
+		time.Sleep(time.Minute)
+		fixture.Must(t, b.Leave(t.Context()))
+
+		poll := func(device *fixture.Node) {
+			errs, cut := connect(t.Context(), device, gossip.SyncConfig{}, a, gossip.SyncConfig{Client: true}, 0)
+			defer cut()
+			mustAll(t, <-errs, <-errs)
+		}
+
+		empty := fixture.StartAlone(t, "empty")
+		poll(empty)
+		fixture.Must(t, empty.Decommission(t.Context()))
+
+		writer := fixture.StartAlone(t, "writer")
+		poll(writer)
+		writer.Set(t, "k", "v")
+		poll(writer)
+		fixture.Must(t, writer.Leave(t.Context()))
 	})
 }
