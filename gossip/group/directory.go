@@ -27,9 +27,9 @@ type entry struct {
 	Lost   bool `msgpack:"l,omitempty"` // Host.Forget has declared the copy lost, and the members should retire it
 	Left   bool `msgpack:"x,omitempty"` // the stored copy was stopped after a handoff
 
-	// Missing reports that the node's host has opened without its stored copy, which may return with
-	// its disk. Such an entry has no other field set, and lists no member. A delete would tell the
-	// group that the copy was erased.
+	// Missing reports that the node's host has opened without its stored copy, which may return
+	// with its disk. Such an entry has no other field set, and lists no member. A delete would tell
+	// the group that the copy was erased.
 	Missing bool `msgpack:"m,omitempty"`
 }
 

@@ -12,7 +12,8 @@ import (
 )
 
 // erasures records when other nodes deleted their own entries for a group, until this node's copy
-// has retired them. A stopped copy keeps the records for its next run, unless the host closes first.
+// has retired them. A stopped copy keeps the records for its next run, unless the host closes
+// first.
 type erasures map[string]clock.Timestamp
 
 // noteErasure records whether u, the latest update of an entry, is a delete by that entry's node.
