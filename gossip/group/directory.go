@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -221,10 +220,11 @@ func (s *sweeper) sweep(ctx context.Context, now time.Time) (next time.Time) {
 // entry's own node never deletes it, because that would signal an erasure. The entry has no TTL,
 // because release 0.13 would keep the TTL when it overwrites the entry.
 func (s *sweeper) sweepMissing(ctx context.Context, key string, now time.Time) {
+	h := s.directory.host
 	_, node := splitKey(key)
 	written, ok, _ := s.directory.Lookup(key) // sweep has just decoded it
-	isOld := now.Sub(written.Time.Time()) >= max(engine.MaxAbsence, s.after)
-	if ok && isOld && node != s.directory.host.self.Name {
+	isOld := now.Sub(written.Time.Time()) >= max(h.parent.MaxAbsence(), s.after)
+	if ok && isOld && node != h.self.Name {
 		_ = s.directory.remove(ctx, key, entry{Missing: true}) // the next sweep tries again
 	}
 }

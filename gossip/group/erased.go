@@ -4,8 +4,8 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -14,7 +14,7 @@ import (
 // erasures records when other nodes deleted their own entries for a group, until this node's copy
 // has retired them. A stopped copy keeps the records for its next run, unless the host closes
 // first.
-type erasures map[string]clock.Timestamp
+type erasures map[string]time.Time
 
 // noteErasure records whether u, the latest update of an entry, is a delete by that entry's node.
 // Such a delete shows that the node has given up its copy. An absent entry does not, because
@@ -29,7 +29,7 @@ func (h *Host) noteErasure(u *model.Update) {
 	}
 
 	if u.IsTombstone() && u.Replica.Node == node {
-		c.erased[node] = u.Time
+		c.erased[node] = u.Time.Time()
 	} else {
 		delete(c.erased, node)
 	}
@@ -52,7 +52,7 @@ func (g *Group) retireErased() {
 		}
 
 		h.mu.Lock()
-		if records[node] == due[node] {
+		if records[node].Equal(due[node]) {
 			delete(records, node)
 		}
 		h.mu.Unlock()
