@@ -108,6 +108,46 @@ func TestSlightlyFasterBridgeBacksOff(t *testing.T) {
 	})
 }
 
+// On a shared line, a race holds up the first bridge's link, which then seems slow. The second
+// bridge is no faster than that link was before the race, so it must stop after one window.
+func TestRaceThatHoldsUpBridgeIsLost(t *testing.T) {
+	t.Parallel()
+	forEachSeed(t, engine.Config{}, func(t *testing.T, w *zonedWorld) {
+		const rate, size = 100 * kB, 2 * kB
+		const limit = 100 * kB // one window, and the message that overfills it
+		writer := w.addZone("a", 1)[0]
+		far := w.addZone("b", 2)
+		w.openLinks()
+		w.run(5 * time.Second)
+		first := w.firstBridge("b", writer)
+		second := far[1-slices.Index(far, first)]
+
+		// The link runs at the line's full rate until the second bridge starts a race.
+		w.limit(rate, route.crossesZones)
+		for i := 0; !second.e.IsCatchingUp(); i++ {
+			if i == 1000 {
+				t.Fatal("the second bridge has not started a race")
+			}
+			w.insert(writer, 1, size)
+			w.run(time.Second * size / (2 * rate))
+		}
+
+		// The race takes the line, so the link's messages wait behind it.
+		w.delayInFlight(route{writer, first}, 3*time.Second)
+		fetched := 0
+		w.onSend = func(r route, d *delivery) {
+			if r == (route{writer, second}) {
+				fetched += len(d.bytes)
+			}
+		}
+		w.run(1500 * time.Millisecond)
+
+		if fetched == 0 || fetched > limit {
+			t.Errorf("the second bridge has fetched %d bytes, want 1 to %d", fetched, limit)
+		}
+	})
+}
+
 // A zone has missed a collection. Its bridge stays dirty while the writer overwrites keys faster
 // than the line carries them. The rest of the zone must still get what the bridge has fetched.
 func TestZoneResyncsFromDirtyBridge(t *testing.T) {

@@ -26,11 +26,13 @@ type zoneWait struct {
 	offered    *vector.Vector // the vector of the first declined offer, or nil if there is no wait
 	peer       string         // the peer to ask again, or empty
 	since      time.Time
+	firstLacks uint64    // the value of nodeLacks when the wait began
 	nodeLacks  uint64    // the number of offered versions that this node lacks
 	zoneLacks  uint64    // the same for the peer in this zone that lacks the fewest
 	progressAt time.Time // when either number last fell
 
 	// The following fields are kept from one wait to the next.
+	pace      float64       // the versions per second that arrived during the wait before a race
 	openUntil time.Time     // until then, offers from other zones are accepted without a wait
 	lostAt    time.Time     // when the last race that this node lost began
 	raceTime  time.Duration // how long the last window of that race took
@@ -52,6 +54,7 @@ func (w *zoneWait) begin(now time.Time, offered *vector.Vector, lacks uint64) {
 	w.offered = offered
 	w.peer = ""
 	w.since = now
+	w.firstLacks = lacks
 	w.nodeLacks = lacks
 	w.zoneLacks = lacks
 	w.progressAt = now
@@ -153,6 +156,12 @@ func (w *zoneWait) isStalled(now time.Time) bool {
 // short wait may only be for updates that were in flight.
 func (w *zoneWait) isAdvancing(now time.Time) bool {
 	return w.offered != nil && w.progressAt.Sub(w.since) >= minZoneStall && !w.isStalled(now)
+}
+
+// recordPace records how fast the offered versions have arrived during the wait.
+func (w *zoneWait) recordPace(now time.Time) {
+	arrived := w.firstLacks - min(w.firstLacks, w.nodeLacks)
+	w.pace = float64(arrived) / max(now.Sub(w.since), localHeadStart).Seconds()
 }
 
 // open ends the wait, and lets this node take offers from other zones until the given time.

@@ -143,6 +143,17 @@ func (w *zonedWorld) replaceLink(a, b *node) {
 	w.reconnect(a, b)
 }
 
+// delayInFlight makes the live messages that are in flight on a route arrive later.
+func (w *zonedWorld) delayInFlight(r route, delay time.Duration) {
+	w.schedule()
+	for i, d := range w.queue {
+		if d.pipe != nil && w.routeOf(d) == r {
+			w.queue[i].at = d.at.Add(delay)
+		}
+	}
+	w.idleAt[r] = w.idleAt[r].Add(delay)
+}
+
 // limit gives each matching connection a rate in bytes per second. The others have no limit.
 func (w *zonedWorld) limit(rate int, matches func(route) bool) {
 	w.rate = func(r route) int {
