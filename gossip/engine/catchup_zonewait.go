@@ -32,7 +32,7 @@ type zoneWait struct {
 	progressAt time.Time // when either number last fell
 
 	// The following fields are kept from one wait to the next.
-	pace      float64       // the versions per second that arrived during the wait before a race
+	pace      float64       // versions per second during the last wait; 0 once a race has begun
 	openUntil time.Time     // until then, offers from other zones are accepted without a wait
 	lostAt    time.Time     // when the last race that this node lost began
 	raceTime  time.Duration // how long the last window of that race took
@@ -162,6 +162,13 @@ func (w *zoneWait) isAdvancing(now time.Time) bool {
 func (w *zoneWait) recordPace(now time.Time) {
 	arrived := w.firstLacks - min(w.firstLacks, w.nodeLacks)
 	w.pace = float64(arrived) / max(now.Sub(w.since), localHeadStart).Seconds()
+}
+
+// takePace returns the recorded pace and forgets it, because it soon becomes outdated.
+func (w *zoneWait) takePace() float64 {
+	pace := w.pace
+	w.pace = 0
+	return pace
 }
 
 // open ends the wait, and lets this node take offers from other zones until the given time.
