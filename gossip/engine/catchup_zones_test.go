@@ -114,7 +114,7 @@ func TestRaceThatHoldsUpBridgeIsLost(t *testing.T) {
 	t.Parallel()
 	forEachSeed(t, engine.Config{}, func(t *testing.T, w *zonedWorld) {
 		const rate, size = 100 * kB, 2 * kB
-		const limit = 100 * kB // one window, and the message that overfills it
+		const maxFetched = 100 * kB // one window, and the message that overfills it
 		writer := w.addZone("a", 1)[0]
 		far := w.addZone("b", 2)
 		w.openLinks()
@@ -142,8 +142,74 @@ func TestRaceThatHoldsUpBridgeIsLost(t *testing.T) {
 		}
 		w.run(1500 * time.Millisecond)
 
-		if fetched == 0 || fetched > limit {
-			t.Errorf("the second bridge has fetched %d bytes, want 1 to %d", fetched, limit)
+		if fetched == 0 || fetched > maxFetched {
+			t.Errorf("the second bridge has fetched %d bytes, want 1 to %d", fetched, maxFetched)
+		}
+	})
+}
+
+// A second bridge wins a race for small values. The larger ones that follow arrive at fewer
+// versions per second than the first bridge's small ones did. It is still ten times as fast.
+func TestWinnerContinuesWithLargerValues(t *testing.T) {
+	t.Parallel()
+	forEachSeed(t, engine.Config{}, func(t *testing.T, w *zonedWorld) {
+		writer := w.addZone("a", 1)[0]
+		far := w.addZone("b", 2)
+		w.openLinks()
+		w.run(5 * time.Second)
+		first := w.firstBridge("b", writer)
+		second := far[1-slices.Index(far, first)]
+		w.rate = func(r route) int {
+			switch {
+			case !r.crossesZones():
+				return 0
+			case r.to == first:
+				return 20 * kB
+			}
+			return 200 * kB
+		}
+
+		for range 10 {
+			w.insert(writer, 2000, 10)
+			w.run(time.Second)
+		}
+		w.insert(writer, 500, 2*kB) // the second bridge needs 5 s, and the first one 50 s
+
+		w.until(10*time.Second, "the second bridge has all values", func() bool { return second.lacks(writer) == 0 })
+	})
+}
+
+// The other zone's bridge is too slow for the writes, and only this zone's first bridge can bypass
+// it. That node must keep asking, because a zone seldom contacts a given node by chance.
+func TestFirstBridgeKeepsBypassingSlowBridge(t *testing.T) {
+	t.Parallel()
+	forEachSeed(t, engine.Config{}, func(t *testing.T, w *zonedWorld) {
+		const perSecond, size = 5, 20 * kB
+		near := w.addZone("a", 2)
+		far := w.addZone("b", 2)
+		w.openLinks()
+		w.run(5 * time.Second)
+		slow := w.firstBridge("a", far[0])
+		writer := near[1-slices.Index(near, slow)]
+		first := w.firstBridge("b", writer)
+		second := far[1-slices.Index(far, first)]
+		isSlow := func(r route) bool { return r.from == slow || r.to == second }
+		w.limit(size/100, func(r route) bool { return r.crossesZones() && isSlow(r) })
+
+		// The first bridge finds the fast node.
+		w.insert(writer, perSecond, size)
+		w.run(3 * time.Second)
+		w.send(first, first.e.StartExchange(w.now, writer.name))
+		w.until(3*time.Second, "the first bridge has caught up", func() bool { return first.lacks(writer) == 0 })
+
+		worst := 0
+		for range 30 * perSecond {
+			w.insert(writer, 1, size)
+			w.run(time.Second / perSecond)
+			worst = max(worst, first.lacks(writer))
+		}
+		if limit := 3 * perSecond; worst > limit {
+			t.Errorf("the first bridge lacked up to %d values, want at most %d", worst, limit)
 		}
 	})
 }

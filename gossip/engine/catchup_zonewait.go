@@ -178,7 +178,7 @@ func (w *zoneWait) open(until time.Time) {
 	w.openUntil = until
 }
 
-// onWonRace makes this node ask p again, because the bridges may be too slow for new updates too.
+// onWonRace makes this node ask p again, because the links may be too slow for new updates too.
 func (w *zoneWait) onWonRace(now time.Time, p *peer) {
 	w.peer = p.name
 	w.since = now
