@@ -39,7 +39,7 @@ func (e entry) equal(other entry) bool {
 }
 
 // mayReturn reports whether the copy can start again after it has stopped.
-func (e entry) mayReturn() bool { return e.Missing || e.Stored && !e.Lost }
+func (e entry) mayReturn() bool { return e.Missing || (e.Stored && !e.Lost) }
 
 // A directory holds the entries of all groups and nodes. It is the model of Space.
 type directory struct {
