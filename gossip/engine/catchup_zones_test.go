@@ -149,7 +149,8 @@ func TestRaceThatHoldsUpBridgeIsLost(t *testing.T) {
 }
 
 // A second bridge wins a race for small values. The larger ones that follow arrive at fewer
-// versions per second than the first bridge's small ones did. It is still ten times as fast.
+// versions per second than the first bridge's small ones did. The second bridge is still ten times
+// as fast, so it must continue.
 func TestWinnerContinuesWithLargerValues(t *testing.T) {
 	t.Parallel()
 	forEachSeed(t, engine.Config{}, func(t *testing.T, w *zonedWorld) {

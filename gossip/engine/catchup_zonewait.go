@@ -23,13 +23,13 @@ const (
 // A zoneWait is a node's wait for its own zone to deliver the updates that another zone has
 // offered.
 type zoneWait struct {
-	offered    *vector.Vector // the vector of the first declined offer, or nil if there is no wait
-	peer       string         // the peer to ask again, or empty
-	since      time.Time
-	firstLacks uint64    // the value of nodeLacks when the wait began
-	nodeLacks  uint64    // the number of offered versions that this node lacks
-	zoneLacks  uint64    // the same for the peer in this zone that lacks the fewest
-	progressAt time.Time // when either number last fell
+	offered      *vector.Vector // the vector of the first declined offer, or nil if there is no wait
+	peer         string         // the peer to ask again, or empty
+	since        time.Time
+	initialLacks uint64    // the value of nodeLacks when the wait began
+	nodeLacks    uint64    // the number of offered versions that this node lacks
+	zoneLacks    uint64    // the same for the peer in this zone that lacks the fewest
+	progressAt   time.Time // when either number last fell
 
 	// The following fields are kept from one wait to the next.
 	pace      float64       // versions per second during the last wait; 0 once a race has begun
@@ -54,7 +54,7 @@ func (w *zoneWait) begin(now time.Time, offered *vector.Vector, lacks uint64) {
 	w.offered = offered
 	w.peer = ""
 	w.since = now
-	w.firstLacks = lacks
+	w.initialLacks = lacks
 	w.nodeLacks = lacks
 	w.zoneLacks = lacks
 	w.progressAt = now
@@ -160,7 +160,7 @@ func (w *zoneWait) isAdvancing(now time.Time) bool {
 
 // recordPace records how fast the offered versions have arrived during the wait.
 func (w *zoneWait) recordPace(now time.Time) {
-	arrived := w.firstLacks - min(w.firstLacks, w.nodeLacks)
+	arrived := w.initialLacks - min(w.initialLacks, w.nodeLacks)
 	w.pace = float64(arrived) / max(now.Sub(w.since), localHeadStart).Seconds()
 }
 
