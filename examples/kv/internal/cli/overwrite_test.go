@@ -47,8 +47,6 @@ func mustRun(t *testing.T, url, command string, args ...string) {
 // the daemon is empty, and has had no writes or has not found its cluster.
 func TestFileWithKeysIsKept(t *testing.T) {
 	t.Parallel()
-	full := serve(t)
-	mustRun(t, full, "put", "saved", "v")
 	stranded := func(t *testing.T) string {
 		self := proctest.UnusedAddr(t) // only the first seed founds a cluster alone
 		_, url := serveNode(t, gossip.Config{Name: "a", Bind: self, Join: []string{self, refusingAddr(t)}})
@@ -91,7 +89,10 @@ func TestFileWithKeysIsKept(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			full := serve(t) // not shared by the subtests, because a daemon sends one backup at a time
+			mustRun(t, full, "put", "saved", "v")
 			url := tt.daemon(t)
+
 			for _, command := range []string{"backup", "export"} {
 				dir := t.TempDir()
 				file := filepath.Join(dir, "file")
