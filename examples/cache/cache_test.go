@@ -68,7 +68,8 @@ func start(t *testing.T, o *origin, name string, seeds ...*process) *process {
 	for _, s := range seeds {
 		join = append(join, s.gossip)
 	}
-	cmd := proctest.Self(t, "-name", name, "-origin", o.URL, "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-join", strings.Join(join, ","))
+	cmd := proctest.Self(t, "-name", name, "-origin", o.URL,
+		"-bind", proctest.LoopbackHost()+":0", "-http", "127.0.0.1:0", "-join", strings.Join(join, ","))
 	p := &process{Process: proctest.Start(t, name, cmd), name: name}
 	p.gossip, p.http = p.AwaitServing(name)
 	return p

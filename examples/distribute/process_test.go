@@ -26,7 +26,7 @@ type process struct {
 // start starts a node on a free port, and waits until it serves.
 func start(t *testing.T, name, dir string, args ...string) *process {
 	t.Helper()
-	cmd := proctest.Self(t, append([]string{"-name", name, "-dir", dir, "-bind", "127.0.0.1:0"}, args...)...)
+	cmd := proctest.Self(t, append([]string{"-name", name, "-dir", dir, "-bind", proctest.LoopbackHost() + ":0"}, args...)...)
 	p := &process{Process: proctest.Start(t, name, cmd), name: name, dir: dir}
 	p.gossip = p.AwaitLine("serving name=" + name + " gossip=")
 	return p
@@ -98,7 +98,7 @@ func TestKilledDownloader(t *testing.T) {
 	file, hash := randomFile(t)
 	a := start(t, "a", t.TempDir(), "-publish", file, "-copies", "1")
 	a.awaitFile(t, hash)
-	b := start(t, "b", t.TempDir(), "-join", a.gossip, "-bind", proctest.LoopbackHost()+":0", "-limit", "0.001") // it pauses after the first MiB
+	b := start(t, "b", t.TempDir(), "-join", a.gossip, "-limit", "0.001") // it pauses after the first MiB
 	b.AwaitLine(`saving "file"`)
 	b.Kill()
 	if _, err := os.Stat(filepath.Join(b.dir, "files", "file")); !errors.Is(err, fs.ErrNotExist) {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/oserr"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
@@ -438,16 +439,30 @@ func TestSlowSeedLookup(t *testing.T) {
 // A node with "[::]" starts on IPv4 if its port is taken on IPv6, or if the machine has no IPv6.
 func TestIPv6WildcardFallsBack(t *testing.T) {
 	t.Parallel()
-	port := "0"
-	if l, err := net.Listen("tcp6", "[::1]:0"); err == nil {
-		defer l.Close()
-		_, port, _ = net.SplitHostPort(l.Addr().String())
-	}
 	cfg := realConfig("node")
-	cfg.Bind = "[::]:" + port
+	cfg.Bind = "[::]:0"
 	cfg.Advertise = "127.0.0.1:0"
 	cfg.Key = []byte("0123456789abcdef")
-	c, err := net.Dial("tcp4", start(t, cfg).Addr())
+
+	// Another test may have the same port on IPv4, so try several.
+	var node *swim.Transport
+	var err error
+	for range 10 {
+		if l, err := net.Listen("tcp6", "[::1]:0"); err == nil {
+			t.Cleanup(func() { _ = l.Close() })
+			cfg.Bind = fmt.Sprint("[::]:", l.Addr().(*net.TCPAddr).Port)
+		}
+		node, err = swim.Start(t.Context(), cfg)
+		if !oserr.AddrInUse.Match(err) {
+			break
+		}
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer kill(node)
+
+	c, err := net.Dial("tcp4", node.Addr())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -71,8 +71,9 @@ func TestFileWithKeysIsKept(t *testing.T) {
 			return url
 		}},
 		"seed has left an emptied cluster": {daemon: func(t *testing.T) string {
-			seed, _ := serveNode(t, gossip.Config{Name: "seed"})
-			node, url := serveNode(t, gossip.Config{Name: "a", Join: []string{seed.Status().Addr}})
+			const cluster = "emptied" // so that another test's node on the seed's port is refused
+			seed, _ := serveNode(t, gossip.Config{Name: "seed", Cluster: cluster})
+			node, url := serveNode(t, gossip.Config{Name: "a", Cluster: cluster, Join: []string{seed.Status().Addr}})
 			mustRun(t, url, "put", "k", "v")
 			mustRun(t, url, "delete", "k")
 			if err := seed.Leave(t.Context()); err != nil {
