@@ -119,18 +119,20 @@ func (d *directory) holders(group, self string, onlyStored bool) (nodes []string
 	return nodes
 }
 
-// correct makes an entry equal to the result of want, or deletes it if want returns false. The last
-// call of want has the parent locked, so concurrent corrections cannot undo a later state.
+// correct is like write, but returns at once if the entry looks right, even if it is not durable.
 func (d *directory) correct(ctx context.Context, key string, want func(old entry) (entry, bool)) error {
-	isRight := func(old entry, exists bool) bool {
-		e, ok := want(old)
-		return ok == exists && e.equal(old)
-	}
 	// A correction that is in flight can still change an entry that looks right. The watch then
 	// reports it, and it is corrected again.
-	if isRight(d.Get(key)) {
+	old, exists := d.Get(key)
+	if e, ok := want(old); ok == exists && e.equal(old) {
 		return nil
 	}
+	return d.write(ctx, key, want)
+}
+
+// write makes an entry equal to the result of want, or deletes it if want returns false. It calls
+// want with the parent locked, so concurrent writes cannot undo a later state.
+func (d *directory) write(ctx context.Context, key string, want func(old entry) (entry, bool)) error {
 	return d.Edit(ctx, func(edit *model.MapEdit[entry]) error {
 		old, _ := edit.Get(key)
 		if e, ok := want(old); ok {

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"context"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -23,6 +24,9 @@ func NewDirectory() (_ model.Handle, has func(key string) bool) {
 		return ok
 	}
 }
+
+// PublishAll corrects this node's entries, as the host does in the background.
+func (h *Host) PublishAll(ctx context.Context) error { return h.publishAll(ctx) }
 
 // SweepAt sweeps the directory once, as if the time were now, and returns the number of entries.
 func (h *Host) SweepAt(now time.Time) int {
