@@ -51,6 +51,9 @@ func TestEmptyNodesDoNotVouch(t *testing.T) {
 			nodes[0].Set(t, "k", "v")
 			fixture.Must(t, nodes[0].Confirm(t.Context(), 3))
 			for _, n := range nodes {
+				fixture.Must(t, n.Synced(t.Context())) // a store that was never synced is not intact
+			}
+			for _, n := range nodes {
 				fixture.Must(t, n.Close())
 			}
 			for _, name := range []string{"a", "b"} {
