@@ -119,7 +119,8 @@ func (d *directory) holders(group, self string, onlyStored bool) (nodes []string
 	return nodes
 }
 
-// correct is like write, but returns at once if the entry looks right, even if it is not durable.
+// correct is like write, but returns at once if the entry is already right in memory. That entry
+// may not be durable yet.
 func (d *directory) correct(ctx context.Context, key string, want func(old entry) (entry, bool)) error {
 	// A correction that is in flight can still change an entry that looks right. The watch then
 	// reports it, and it is corrected again.
@@ -131,7 +132,8 @@ func (d *directory) correct(ctx context.Context, key string, want func(old entry
 }
 
 // write makes an entry equal to the result of want, or deletes it if want returns false. It calls
-// want with the parent locked, so concurrent writes cannot undo a later state.
+// want with the parent locked, so concurrent writes cannot undo a later state. It waits for the
+// disk as Map.Edit does, even if the entry is unchanged.
 func (d *directory) write(ctx context.Context, key string, want func(old entry) (entry, bool)) error {
 	return d.Edit(ctx, func(edit *model.MapEdit[entry]) error {
 		old, _ := edit.Get(key)
