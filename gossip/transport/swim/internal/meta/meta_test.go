@@ -76,6 +76,7 @@ func TestRelease(t *testing.T) {
 		{with(11, 9), "0.11"},
 		{with(12, 9), "0.12"},
 		{with(13, 9), "0.13"},
+		{with(14, 9), "0.14"},
 		{with(release.Serial+1, 9), ">" + release.Current},
 		{Encode(incarnation), release.Current},
 	} {
