@@ -3,125 +3,145 @@ package main
 import (
 	"fmt"
 	"io"
+	"math/bits"
 	"os"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/terminal"
 )
 
-// maxEvents is how many events a board keeps.
-const maxEvents = 8
+// The states of a node.
+const (
+	stateUp    = "up"
+	stateDown  = "down"
+	stateSideA = "side A"
+	stateSideB = "side B"
+)
 
-// downSecond is the entry in a node's history for a second in which it was down.
-const downSecond time.Duration = -1
+// colors has the ANSI code for the rows of each state: faint, cyan, and yellow.
+var colors = map[string]string{stateDown: "2", stateSideA: "36", stateSideB: "33"}
 
-// board is the state that a view displays.
-type board struct {
-	at     time.Duration // since the start of the run
-	title  string
-	faults string // the current network conditions; empty without -chaos
-	rows   []row
-	events []event // the newest maxEvents
-}
+const (
+	graphWidth = 32 // one mark per table
+	header     = "node  state   keys  stale  sees  received"
+	legend     = "stale: keys without their latest value; sees: live nodes; received: updates"
+)
 
-// row describes one node. While the node is down, only name, state, and history are valid.
+// A row describes one node. While the node is down, only its name and state are set.
 type row struct {
-	name        string
-	state       string // "up", "down", "side A", or "side B"
-	up          bool
-	keys        int
-	missing     uint64 // writes that the node has not received
-	in, out     float64
-	kBIn, kBOut float64
-	p50, p99    string        // age of updates on arrival
-	behind      time.Duration // peak age of the oldest missing write in the last second
-	clean       bool
-	seen        int             // members that the node considers alive, including itself
-	running     int             // nodes that are running, which seen should equal
-	history     []time.Duration // behind, for each second
+	name, state       string
+	keys, stale, sees int
+	received          uint64
 }
 
-// event is something that happened to the cluster.
-type event struct {
-	at   time.Duration
-	text string
-}
-
-func (e event) String() string { return fmt.Sprintf("%4.0fs  %s", e.at.Seconds(), e.text) }
-
-// view displays a run. It is not safe for concurrent use.
-type view interface {
-	begin(b *board)
-	event(b *board)          // called after an event is added
-	show(b *board)           // the last output stays visible
-	interval() time.Duration // between calls of show
-}
-
-// formatSeconds formats a number of seconds compactly, for a table.
-func formatSeconds(s float64) string {
-	d := time.Duration(s * float64(time.Second))
-	switch {
-	case d >= 10*time.Second:
-		return d.Round(100 * time.Millisecond).String()
-	case d >= time.Second:
-		return d.Round(10 * time.Millisecond).String()
-	case d >= 100*time.Millisecond:
-		return d.Round(time.Millisecond).String()
+func (r row) String() string {
+	if r.state == stateDown {
+		return fmt.Sprintf("%-4s  %s", r.name, r.state)
 	}
-	return d.Round(100 * time.Microsecond).String()
+	return fmt.Sprintf("%-4s  %-6s  %4d  %5d  %4d  %8d", r.name, r.state, r.keys, r.stale, r.sees, r.received)
 }
 
-// newView returns a view that suits w.
-func newView(w io.Writer) view {
-	if t, ok := w.(terminal.Terminal); ok {
-		return &screen{terminal.Screen{Terminal: t}, os.Getenv("NO_COLOR") == ""}
+// bar returns the row's mark in the graph of stale keys, whose scale is logarithmic.
+func (r row) bar() rune {
+	if r.state == stateDown {
+		return '·'
 	}
-	return &plainView{w: w}
+	bars := []rune("▁▂▃▄▅▆▇█")
+	return bars[min(bits.Len(uint(r.stale)), len(bars)-1)]
 }
 
-// plainView prints one line per node every second. It suits files and pipes.
-type plainView struct{ w io.Writer }
-
-func (p *plainView) begin(b *board) {
-	fmt.Fprintf(p.w, "%s\n\n", b.title)
-	fmt.Fprintln(p.w, " time  node    keys  upd in  upd out    kB in   kB out  stale p50  stale p99  clean   behind  lacks  seen  state")
+// A view displays a run. On a terminal it redraws one table. Otherwise it appends lines.
+type view struct {
+	out            io.Writer
+	screen         *terminal.Screen // nil unless out is a terminal
+	color          bool
+	interval       time.Duration // between tables
+	title          string
+	started, shown time.Time
+	events         []string
+	graphs         map[string][]rune // by node
 }
 
-func (p *plainView) interval() time.Duration { return time.Second }
+func newView(out io.Writer, title string) *view {
+	now := time.Now()
+	v := &view{out: out, title: title, started: now, shown: now, graphs: make(map[string][]rune)}
+	if t, ok := out.(terminal.Terminal); ok {
+		v.screen = &terminal.Screen{Terminal: t}
+		v.color = os.Getenv("NO_COLOR") == ""
+		v.interval = 250 * time.Millisecond
+	} else {
+		v.interval = time.Second
+		fmt.Fprintf(out, "%s\n%s\n\n time  %s\n", title, legend, header)
+	}
+	return v
+}
 
-func (p *plainView) show(b *board) {
-	for _, r := range b.rows {
-		if !r.up {
-			fmt.Fprintf(p.w, "%4.0fs  %-4s    down\n", b.at.Seconds(), r.name)
-			continue
+// stamp puts the time since the start of the run before text.
+func (v *view) stamp(text string) string {
+	return fmt.Sprintf("%4.0fs  %s", time.Since(v.started).Seconds(), text)
+}
+
+// event reports something that happened to the cluster.
+func (v *view) event(format string, args ...any) {
+	line := v.stamp(fmt.Sprintf(format, args...))
+	v.events = append(v.events, line)
+	if v.screen == nil {
+		fmt.Fprintln(v.out, line)
+	}
+}
+
+// due reports whether it is time to call show again.
+func (v *view) due() bool { return time.Since(v.shown) >= v.interval }
+
+// show displays the current state of the nodes.
+func (v *view) show(rows []row) {
+	v.shown = time.Now()
+	if v.screen == nil {
+		for _, r := range rows {
+			fmt.Fprintln(v.out, v.stamp(r.String()))
 		}
-		fmt.Fprintf(p.w, "%4.0fs  %-4s  %6d  %6.0f  %7.0f  %7.1f  %7.1f  %9s  %9s  %5t  %7s  %5d  %4d  %s\n",
-			b.at.Seconds(), r.name, r.keys, r.in, r.out, r.kBIn, r.kBOut, r.p50, r.p99, r.clean,
-			formatSeconds(r.behind.Seconds()), r.missing, r.seen, r.state)
+		return
 	}
-}
 
-func (p *plainView) event(b *board) { fmt.Fprintln(p.w, b.events[len(b.events)-1]) }
-
-const frameInterval = 250 * time.Millisecond
-
-// screen is the view for a terminal.
-type screen struct {
-	terminal.Screen
-	color bool
-}
-
-func (s *screen) begin(b *board) { s.show(b) }
-
-func (s *screen) interval() time.Duration { return frameInterval }
-
-func (s *screen) show(b *board) {
-	s.Draw(func(cols, rows int) (lines []string) {
-		for _, l := range frame(b, cols, rows) {
-			lines = append(lines, l.render(s.color))
-		}
-		return lines
+	for _, r := range rows {
+		graph := append(v.graphs[r.name], r.bar())
+		v.graphs[r.name] = last(graph, graphWidth)
+	}
+	v.screen.Draw(func(width, height int) []string {
+		// A frame that wraps or scrolls could not be redrawn in place.
+		return v.frame(rows, width-1, height-1)
 	})
 }
 
-func (s *screen) event(*board) {} // the next frame shows it
+// frame returns the table and the latest events, cropped to the given size.
+func (v *view) frame(rows []row, width, height int) []string {
+	var lines []string
+	add := func(text, color string) {
+		text = fmt.Sprintf("%.*s", width, text)
+		if v.color && color != "" {
+			text = "\x1b[" + color + "m" + text + "\x1b[0m"
+		}
+		lines = append(lines, text)
+	}
+
+	add(v.stamp(v.title), "")
+	add("", "")
+	add(header+"  stale over time", "")
+	for _, r := range rows {
+		graph := last(v.graphs[r.name], width-len(header)-2)
+		add(fmt.Sprintf("%-*s  %s", len(header), r, string(graph)), colors[r.state])
+	}
+	add(legend, "")
+	add("", "")
+
+	for _, event := range last(v.events, height-len(lines)) {
+		add(event, "")
+	}
+	return lines[:min(len(lines), height)]
+}
+
+// last returns up to n elements from the end of s.
+func last[T any](s []T, n int) []T {
+	n = max(n, 0)
+	return s[max(len(s)-n, 0):]
+}

@@ -2,157 +2,134 @@ package main
 
 import (
 	"bytes"
-	"context"
-	"errors"
-	"regexp"
-	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/terminal"
+	"testing/synctest"
+	"time"
+	"unicode/utf8"
 )
 
-// fakeTerminal emulates a terminal that never scrolls. It implements the escape sequences that
-// screen uses, and ignores colors.
+// fakeTerminal keeps the last frame that was drawn on it.
 type fakeTerminal struct {
-	t          *testing.T
 	cols, rows int
-	lines      [][]rune
-	x, y       int
-	ups        int // number of times that the cursor moved up
-	clears     int
-	onWrite    func(n int) // called before write n, counting from 1
-	writes     int
+	frame      string
 }
 
-func (ft *fakeTerminal) Size() (cols, rows int, err error) {
-	if ft.cols < 0 {
-		return 0, 0, errors.New("no size")
-	}
-	return ft.cols, ft.rows, nil
-}
+func (f *fakeTerminal) Size() (cols, rows int, err error) { return f.cols, f.rows, nil }
 
-var escape = regexp.MustCompile(`^\x1b\[(\d*)([A-Za-z])`)
-
-func (ft *fakeTerminal) Write(p []byte) (int, error) {
-	if ft.writes++; ft.onWrite != nil {
-		ft.onWrite(ft.writes)
+func (f *fakeTerminal) Write(p []byte) (int, error) {
+	frame := string(p)
+	if strings.HasPrefix(frame, "\r") {
+		_, frame, _ = strings.Cut(frame, "A") // the cursor moves up
 	}
-	for s := string(p); s != ""; {
-		if m := escape.FindStringSubmatch(s); m != nil {
-			n, _ := strconv.Atoi(m[1])
-			ft.execute(m[2], n)
-			s = s[len(m[0]):]
-			continue
-		}
-		r := []rune(s)[0]
-		s = s[len(string(r)):]
-		switch r {
-		case '\n':
-			ft.y, ft.x = ft.y+1, 0
-		case '\r':
-			ft.x = 0
-		default:
-			ft.grow(ft.y)
-			for len(ft.lines[ft.y]) <= ft.x {
-				ft.lines[ft.y] = append(ft.lines[ft.y], ' ')
-			}
-			ft.lines[ft.y][ft.x] = r
-			ft.x++
-		}
-	}
+	f.frame = strings.NewReplacer("\x1b[K", "", "\x1b[J", "").Replace(frame)
 	return len(p), nil
 }
 
-// grow adds lines until line y exists.
-func (ft *fakeTerminal) grow(y int) {
-	for len(ft.lines) <= y {
-		ft.lines = append(ft.lines, nil)
+// showSample shows two events, and two tables of a partition in which a node crashes.
+func showSample(v *view) {
+	v.event("the network splits")
+	v.show([]row{{"n1", stateSideA, 7, 0, 3, 5}, {"n2", stateSideB, 7, 1, 3, 4}, {"n3", stateSideB, 7, 2, 3, 4}})
+	v.event("n3 crashes")
+	v.show([]row{{"n1", stateSideA, 9, 137, 1, 5}, {"n2", stateSideB, 130, 9, 2, 12345}, {name: "n3", state: stateDown}})
+}
+
+func TestTerminalView(t *testing.T) {
+	t.Setenv("NO_COLOR", "1")
+	for _, tt := range []struct {
+		cols, rows int
+		want       string
+	}{
+		{80, 24, `   0s  title
+
+node  state   keys  stale  sees  received  stale over time
+n1    side A     9    137     1         5  ▁█
+n2    side B   130      9     2     12345  ▂▅
+n3    down                                 ▃·
+stale: keys without their latest value; sees: live nodes; received: updates
+
+   0s  the network splits
+   0s  n3 crashes
+`},
+		// A small terminal keeps the newest part of the graph, and the newest event.
+		{45, 10, `   0s  title
+
+node  state   keys  stale  sees  received  s
+n1    side A     9    137     1         5  █
+n2    side B   130      9     2     12345  ▅
+n3    down                                 ·
+stale: keys without their latest value; sees
+
+   0s  n3 crashes
+`},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			term := &fakeTerminal{cols: tt.cols, rows: tt.rows}
+			showSample(newView(term, "title"))
+			if term.frame != tt.want {
+				t.Errorf("%d×%d: got\n%swant\n%s", tt.cols, tt.rows, term.frame, tt.want)
+			}
+		})
 	}
 }
 
-func (ft *fakeTerminal) execute(command string, n int) {
-	ft.grow(ft.y)
-	switch command {
-	case "A":
-		ft.ups++
-		if ft.y -= n; ft.y < 0 || n > ft.rows-1 && ft.cols > 0 {
-			ft.t.Errorf("the cursor moved up by %d lines, off a screen of %d rows", n, ft.rows)
-			ft.y = max(ft.y, 0)
-		}
-	case "K":
-		ft.lines[ft.y] = ft.lines[ft.y][:min(ft.x, len(ft.lines[ft.y]))]
-	case "J":
-		if n == 2 {
-			ft.clears++
-			ft.lines = nil
-			return
-		}
-		ft.lines = ft.lines[:ft.y]
-	case "H":
-		ft.x, ft.y = 0, 0
-	case "m":
-	default:
-		ft.t.Errorf("unknown command %q", command)
+func TestColor(t *testing.T) {
+	term := &fakeTerminal{cols: 13, rows: 24}
+	showSample(newView(term, "title"))
+	want := "\x1b[36mn1    side A\x1b[0m\n\x1b[33mn2    side B\x1b[0m\n\x1b[2mn3    down  \x1b[0m\n"
+	if !strings.Contains(term.frame, want) {
+		t.Errorf("got %q, want it to contain %q", term.frame, want)
 	}
 }
 
-func (ft *fakeTerminal) String() string {
-	var s strings.Builder
-	for _, l := range ft.lines {
-		s.WriteString(string(l) + "\n")
-	}
-	return s.String()
-}
-
-func TestScreen(t *testing.T) {
-	ft := &fakeTerminal{t: t, cols: 120, rows: 40}
-	s := &screen{Screen: terminal.Screen{Terminal: ft}, color: true}
-	b := sampleBoard()
-	s.begin(b)
-	s.show(b)
-	b.events = b.events[:1] // fewer lines than before
-	s.show(b)
-	if got, want := ft.String(), renderFrame(b, 120, 40, false); got != want || ft.ups != 2 || ft.clears != 0 {
-		t.Errorf("up %d times, cleared %d times, it shows\n%swant 2, 0 and\n%s", ft.ups, ft.clears, got, want)
-	}
-	ft.cols, ft.rows = 60, 10
-	s.show(b)
-	s.show(b)
-	if got, want := ft.String(), renderFrame(b, 60, 10, false); got != want || ft.ups != 3 || ft.clears != 1 {
-		t.Errorf("another size: up %d times, cleared %d times, it shows\n%swant 3, 1 and\n%s", ft.ups, ft.clears, got, want)
-	}
-	ft.cols = -1
-	s.show(b)
-	if got, want := ft.String(), renderFrame(b, 80, 24, false); got != want {
-		t.Errorf("no size: it shows\n%swant\n%s", got, want)
-	}
-}
-
-// An interrupted run leaves one complete frame.
-func TestInterruptedOnTerminal(t *testing.T) {
-	t.Parallel()
-	ctx, cancel := context.WithCancel(t.Context())
-	ft := &fakeTerminal{t: t, cols: 80, rows: 24}
-	ft.onWrite = func(n int) {
-		if n == 3 {
-			cancel()
+// On a terminal of any size, a frame never reaches the last column or the last row.
+func TestFrameFits(t *testing.T) {
+	t.Setenv("NO_COLOR", "1")
+	for cols := 1; cols < 90; cols++ {
+		for rows := 1; rows < 15; rows++ {
+			term := &fakeTerminal{cols: cols, rows: rows}
+			showSample(newView(term, "title"))
+			if n := strings.Count(term.frame, "\n"); n >= rows {
+				t.Fatalf("%d×%d: %d lines, want the last row empty", cols, rows, n)
+			}
+			for line := range strings.SplitSeq(term.frame, "\n") {
+				if utf8.RuneCountInString(line) >= cols {
+					t.Fatalf("%d×%d: got %q, want the last column empty", cols, rows, line)
+				}
+			}
 		}
 	}
-	var stderr bytes.Buffer
-	if code := run(ctx, []string{"-n", "2", "-for", "1h"}, ft, &stderr); code != 130 {
-		t.Errorf("interrupted run = %d, %q; want 130", code, stderr.String())
-	}
-	if got := ft.String(); strings.Count(got, "node  state") != 1 || !strings.Contains(got, "\nn2    up ") || ft.x != 0 || ft.y != len(ft.lines) {
-		t.Errorf("the cursor is in column %d of line %d, want it below one complete frame; the screen shows\n%s", ft.x, ft.y, got)
-	}
 }
 
-func TestNoColor(t *testing.T) {
-	for value, want := range map[string]bool{"": true, "1": false} {
-		t.Setenv("NO_COLOR", value)
-		if got := newView(&fakeTerminal{t: t}).(*screen).color; got != want {
-			t.Errorf("NO_COLOR=%q: color = %t, want %t", value, got, want)
+func TestPlainView(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		v := newView(&out, "title")
+		time.Sleep(time.Second / 2)
+		if v.due() {
+			t.Error("a table is due after half a second")
 		}
-	}
+		time.Sleep(time.Second / 2)
+		if !v.due() {
+			t.Error("no table is due after a second")
+		}
+
+		showSample(v)
+		const want = `title
+stale: keys without their latest value; sees: live nodes; received: updates
+
+ time  node  state   keys  stale  sees  received
+   1s  the network splits
+   1s  n1    side A     7      0     3         5
+   1s  n2    side B     7      1     3         4
+   1s  n3    side B     7      2     3         4
+   1s  n3 crashes
+   1s  n1    side A     9    137     1         5
+   1s  n2    side B   130      9     2     12345
+   1s  n3    down
+`
+		if out.String() != want {
+			t.Errorf("got\n%swant\n%s", &out, want)
+		}
+	})
 }
