@@ -97,10 +97,10 @@ func parseReplica(text string) (Replica, error) {
 		text = unquoted
 	}
 
-	slash := strings.LastIndexByte(text, '/') // the name may contain slashes too
-	epoch, err := strconv.ParseUint(text[slash+1:], 10, 64)
-	if slash < 0 || err != nil {
+	node, digits, ok := strings.CutLast(text, "/") // the name may contain slashes too
+	epoch, err := strconv.ParseUint(digits, 10, 64)
+	if !ok || err != nil {
 		return Replica{}, fmt.Errorf("clock: invalid replica %.100q: want node/epoch", text)
 	}
-	return Replica{Node: text[:slash], Epoch: epoch}, nil
+	return Replica{Node: node, Epoch: epoch}, nil
 }

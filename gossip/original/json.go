@@ -19,7 +19,8 @@ import (
 )
 
 // A list is the unread part of a valid JSON array or object. Reading it allocates nothing, so the
-// number of elements in a peer's line has no effect on memory.
+// number of elements in a peer's line has no effect on memory. A jsontext.Decoder would allocate
+// for every list, and validate the text again.
 type list []byte
 
 // elements returns the elements of a valid, compact JSON array. It is empty for any other value.
@@ -82,9 +83,10 @@ func countMembers(object []byte) (n int) {
 }
 
 // A JavaScript string is a sequence of UTF-16 code units, so it can hold a lone surrogate, which
-// UTF-8 cannot express. Package encoding/json replaces those, and invalid bytes, with U+FFFD. That
-// would merge distinct names, so this package decodes and encodes names itself. It represents a lone
-// surrogate by the three bytes that UTF-8 would use if it allowed surrogates, as WTF-8 does.
+// UTF-8 cannot express. Packages encoding/json and jsontext reject those, and invalid bytes, or
+// replace them with U+FFFD. That would merge distinct names, so this package decodes and encodes
+// names itself. It represents a lone surrogate by the three bytes that UTF-8 would use if it
+// allowed surrogates, as WTF-8 does.
 
 // escapeLen is the length of an escape such as \u00e9.
 const escapeLen = 6

@@ -32,7 +32,7 @@ func parsePeerLine(line []byte) (update, error) {
 }
 
 // compact returns a copy of valid JSON without the spaces between its tokens. It replaces
-// json.Compact, which allocates five times the size of its input.
+// json.Compact and jsontext.Value.Compact, which allocate five times the size of their input.
 func compact(text []byte) []byte {
 	result := make([]byte, 0, len(text))
 	inString, isEscaped := false, false

@@ -86,7 +86,6 @@ func KeyPair(cert, key File) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, key.Errorf(block.Line, "%w; want the key of the first certificate in %s, which must precede its issuers", err, cert.Name)
 	}
-	pair.Leaf = chain[0] // which X509KeyPair omits with GODEBUG=x509keypairleaf=0
 	return pair, nil
 }
 

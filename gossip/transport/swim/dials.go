@@ -119,8 +119,7 @@ func (f *failedDials) review(interval time.Duration) (faults []fault) {
 }
 
 func linkFault(name string, at netip.AddrPort, err error) fault {
-	var op *net.OpError
-	if errors.As(err, &op) && op.Op == "dial" {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		err = op.Err // omits the address
 	}
 	text := fmt.Sprintf("%s is running, but this node cannot connect to its advertised address %s: %v", name, at, err)

@@ -39,8 +39,8 @@ func (reg *Registration) registerAs(r prometheus.Registerer, label string) error
 	for value := reg.name; ; value = reg.cluster + "/" + value {
 		reg.registerer = prometheus.WrapRegistererWith(prometheus.Labels{label: value}, r)
 		err := reg.registerer.Register(reg)
-		var taken prometheus.AlreadyRegisteredError
-		if !errors.As(err, &taken) {
+		taken, ok := errors.AsType[prometheus.AlreadyRegisteredError](err)
+		if !ok {
 			return err
 		}
 

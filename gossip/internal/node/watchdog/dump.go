@@ -45,13 +45,14 @@ func parseTrace(trace string, modules []string) stack {
 
 	for i := 2; i < len(lines); i++ {
 		position, isPosition := strings.CutPrefix(lines[i], "\t")
-		paren, colon := strings.LastIndex(lines[i-1], "("), strings.LastIndex(position, ":")
-		if !isPosition || paren < 0 || colon < 0 {
+		function, _, isCall := strings.CutLast(lines[i-1], "(")
+		file, rest, hasLine := strings.CutLast(position, ":")
+		if !isPosition || !isCall || !hasLine {
 			continue
 		}
-		number, _, _ := strings.Cut(position[colon+1:], " ")
+		number, _, _ := strings.Cut(rest, " ")
 		line, _ := strconv.Atoi(number) // it is only shown
-		s.add(lines[i-1][:paren], position[:colon], line, modules)
+		s.add(function, file, line, modules)
 	}
 	return s
 }
