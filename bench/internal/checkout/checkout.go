@@ -104,9 +104,9 @@ func untar(archive []byte, dir string) error {
 // Build compiles the main package in the directory pkg of a source tree, and returns the path of
 // the program. All files that it creates are in tmp, which must be an absolute path. With
 // -trimpath, the build cache does not depend on where the tree is.
-func Build(ctx context.Context, tree, pkg, tags, tmp, name string) (string, error) {
+func Build(ctx context.Context, tree, pkg, tmp, name string) (string, error) {
 	program := filepath.Join(tmp, name+".exe") // Windows needs the suffix
-	cmd := Command(ctx, tree, "go", "build", "-trimpath", "-buildvcs=false", "-tags="+tags, "-o", program, "./"+pkg)
+	cmd := Command(ctx, tree, "go", "build", "-trimpath", "-buildvcs=false", "-o", program, "./"+pkg)
 	cmd.Env = append(cmd.Environ(), "GOWORK=off", "GOTMPDIR="+tmp)
 	// An interrupt lets go wait for its compilers, which would otherwise keep writing to tmp.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }

@@ -1,6 +1,5 @@
 // Package compare implements the subcommands that compare this library with memberlist (catchup,
-// latency, maxrate, and idle) and with further peers (ratios and workloads). It also implements
-// limit, which measures upper bounds for their results.
+// latency, maxrate, and idle) and with further peers (ratios and workloads).
 package compare
 
 import (
@@ -27,8 +26,6 @@ type Command struct {
 	tables func(w io.Writer, o options, results []result)
 	// systems lists the systems to choose from. The default is [cluster.Builtin].
 	systems cluster.Systems
-	// noSystems means that the command measures the machine, and has no -systems flag.
-	noSystems bool
 	// ownLoad enables the flags that describe a write load and network faults.
 	ownLoad bool
 	// baseline adds [machine] to the systems.
@@ -87,8 +84,6 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 	fs := flag.NewFlagSet(c.name, flag.ContinueOnError)
 	minN := 1
 	switch c.name {
-	case "limit":
-		fs.IntVar(&o.n, "n", o.n, "number of `records`, which must fit in memory")
 	case "catchup", "ratios", "workloads":
 		fs.IntVar(&o.n, "n", o.n, "number of `keys` that the new node must fetch; every node holds them in memory")
 	case "maxrate":
@@ -121,10 +116,8 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 		systems = cluster.Builtin()
 	}
 	list := slices.DeleteFunc(slices.Clone(systems), func(s cluster.System) bool { return s.Optional }).Names()
-	if !c.noSystems {
-		fs.StringVar(&list, "systems", list, "comma-separated `systems` to measure, from "+systems.Names())
-	}
-	if !c.noSystems && c.systems == nil {
+	fs.StringVar(&list, "systems", list, "comma-separated `systems` to measure, from "+systems.Names())
+	if c.systems == nil {
 		fs.BoolVar(&o.network.TLS, "tls", false, "encrypt all traffic with TLS; scuttlebutt only")
 		fs.BoolVar(&o.network.Sign, "sign", false, "sign and verify all updates; scuttlebutt only")
 	}
@@ -177,9 +170,6 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 	var err error
 	if o.systems, err = systems.Parse(list); err != nil {
 		return invalid("-systems: %w", err)
-	}
-	if c.noSystems {
-		o.systems = []cluster.System{machine}
 	}
 	if exclusive != "" {
 		if list != ourSystem {

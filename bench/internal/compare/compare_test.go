@@ -36,7 +36,6 @@ func TestCommands(t *testing.T) {
 		systems  []string
 		measured []string // fields that must not be null
 	}{
-		{Limit, "-n 2000", []string{"scuttlebutt", "scuttlebutt", "machine", "machine", "machine", "machine"}, []string{"seconds", "rate", "bytes"}},
 		{Catchup, "-n 200 -nodes 3 -runs 2", slices.Concat([]string{"machine"}, all, []string{"memberlist", "memberlist-tuned", "scuttlebutt", "machine"}), []string{"seconds", "rate", "bytes", "heap_bytes"}},
 		{Latency, "-n 10 -nodes 2 -rate 100 -duration 300ms", all, []string{"asked_rate", "rate", "seconds", "p50_ms", "p99_ms", "bytes"}},
 		{Catchup, "-n 200 -runs 1 -systems scuttlebutt -tls", []string{"machine", "scuttlebutt, TLS"}, []string{"seconds"}},

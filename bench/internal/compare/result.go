@@ -20,9 +20,9 @@ type result struct {
 	System    string        `json:"system"`
 	Run       int           `json:"run"` // starts at 1
 	Nodes     int           `json:"nodes"`
-	N         int           `json:"n"`          // keys: the total for limit and catchup, otherwise per writer
+	N         int           `json:"n"`          // keys: the total for catchup, otherwise per writer
 	Requested report.Number `json:"asked_rate"` // total writes per second requested
-	Rate      report.Number `json:"rate"`       // achieved rate; records per second for limit and catchup
+	Rate      report.Number `json:"rate"`       // achieved rate; records per second for catchup
 	Seconds   report.Number `json:"seconds"`    // length of the measurement
 	P50       report.Number `json:"p50_ms"`     // from when a write was due until it is visible on all nodes
 	P99       report.Number `json:"p99_ms"`

@@ -50,13 +50,6 @@ const (
 	baselineNote = "The baseline is hand-written code without replication: a minimal encoding, TCP, and a presized Go map."
 )
 
-func limitTables(w io.Writer, o options, results []result) {
-	o.printTable(w, "Speed of the building blocks", results,
-		[]column{columnKeys, columnSeconds, columnRecords, columnPerRecord, columnCPU},
-		"codec and hand encode and decode; engine replicates without a network; tcp sends; map inserts; whole is hand, tcp, and map.",
-		baselineNote, "A run is verified if it processed every key.")
-}
-
 func catchupTables(w io.Writer, o options, results []result) {
 	o.printTable(w, "A new node fetches all keys", results,
 		[]column{columnNodes, columnKeys, columnSeconds, columnRecords, columnPerRecord, columnCPU, columnHeap}, fetchNote, baselineNote)

@@ -82,7 +82,7 @@ func (t trial) run(ctx context.Context, s cluster.System, progress io.Writer) (r
 	}
 	switch {
 	case s.Name == machine.Name:
-		return measureWhole(t.Keys)
+		return measureBaseline(t.Keys)
 	case t.Rate > 0:
 		return o.measureLoad(ctx, s, t.Keys, t.Rate)
 	default:

@@ -1,7 +1,6 @@
 package wan
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -11,10 +10,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
-// A path connects one node to the rest of its cluster. It implements [flag.Value].
+// A path connects one node to the rest of its cluster.
 type path struct {
-	minRTT, maxRTT time.Duration
-	rate           int64 // bits per second in each direction, shared by all of the node's peers
+	rtt  time.Duration
+	rate int64 // bits per second in each direction, shared by all of the node's peers
 }
 
 const (
@@ -32,50 +31,20 @@ var rateUnits = []struct {
 	bits float64
 }{{"Gbit", 1e9}, {"Mbit", 1e6}, {"kbit", 1e3}}
 
-// faults returns the delay in one direction. It is drawn uniformly for each message, but the messages on a
-// connection stay in order.
+// faults returns the delay in one direction.
 func (p path) faults() memnet.Faults {
-	return memnet.Faults{MinDelay: p.minRTT / 2, MaxDelay: p.maxRTT / 2}
+	return memnet.Faults{MinDelay: p.rtt / 2, MaxDelay: p.rtt / 2}
 }
 
-// steady returns the path without jitter, at its longest round-trip time.
-func (p path) steady() path { return path{p.maxRTT, p.maxRTT, p.rate} }
-
-// String returns the path in the syntax of Set.
+// String returns the path in a form such as "150ms,100Mbit".
 func (p path) String() string {
-	rtt := p.minRTT.String()
-	if p.maxRTT != p.minRTT {
-		rtt += "-" + p.maxRTT.String()
-	}
+	rtt := p.rtt.String()
 	for _, unit := range rateUnits {
 		if float64(p.rate) >= unit.bits {
 			return fmt.Sprintf("%s,%g%s", rtt, float64(p.rate)/unit.bits, unit.name)
 		}
 	}
 	return rtt
-}
-
-// Set parses a path such as "150ms,100Mbit" or "80ms-120ms,1Gbit".
-func (p *path) Set(s string) (err error) {
-	rtts, rate, ok := strings.Cut(s, ",")
-	if !ok {
-		return errors.New("want a round-trip time and a rate, such as 150ms,100Mbit or 80ms-120ms,1Gbit")
-	}
-	low, high, ok := strings.Cut(rtts, "-")
-	if !ok {
-		high = low
-	}
-	if p.minRTT, err = parseRTT(low); err != nil {
-		return err
-	}
-	if p.maxRTT, err = parseRTT(high); err != nil {
-		return err
-	}
-	if p.minRTT > p.maxRTT {
-		return fmt.Errorf("round-trip times %q, want the shorter one first", rtts)
-	}
-	p.rate, err = parseRate(rate)
-	return err
 }
 
 func parseRTT(s string) (time.Duration, error) {

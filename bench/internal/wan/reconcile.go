@@ -1,7 +1,13 @@
+// Package wan implements the reconcile subcommand, which measures the return of a node that was
+// away, over a modeled wide-area path.
+//
+// Each measurement runs real nodes in a world of its own (world.go): an in-memory network and a
+// virtual clock.
 package wan
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -87,14 +93,26 @@ func parseReconcileFlags(args []string, stdout io.Writer) (o reconcileOptions, e
 		return o, cli.Usagef("reconcile: -absences: %w", err)
 	}
 
-	if o.path.minRTT, err = parseRTT(*rtt); err != nil {
+	if o.path.rtt, err = parseRTT(*rtt); err != nil {
 		return o, cli.Usagef("reconcile: -rtt: %w", err)
 	}
-	o.path.maxRTT = o.path.minRTT
 	if o.path.rate, err = parseRate(*rate); err != nil {
 		return o, cli.Usagef("reconcile: -bandwidth: %w", err)
 	}
 	return o, nil
+}
+
+// parseNames parses a comma-separated list of known names, and drops repetitions.
+func parseNames(list string, known []string) (names []string, err error) {
+	for name := range strings.SplitSeq(list, ",") {
+		if !slices.Contains(known, name) {
+			return nil, fmt.Errorf("%q, want a comma-separated list of %s", name, strings.Join(known, ", "))
+		}
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names, nil
 }
 
 // parseSizes parses and sorts the sizes of differences. An empty list selects the default.
@@ -141,16 +159,30 @@ func RunReconcile(ctx context.Context, args []string, stdout, stderr io.Writer) 
 		return err
 	}
 
-	all := slices.Concat(results, fetch)
-	if o.json {
-		err = printJSON(stdout, all)
-	} else {
-		printTable(stdout, o.table(), all)
-	}
+	err = o.print(stdout, slices.Concat(results, fetch))
 	if err != nil || o.chart == "" {
 		return err
 	}
 	return os.WriteFile(o.chart, o.drawChart(results), 0o644)
+}
+
+// print prints the results as a table, or as one line of JSON each.
+func (o reconcileOptions) print(w io.Writer, results []reconcileResult) error {
+	if o.json {
+		for _, r := range results {
+			if err := json.NewEncoder(w).Encode(r); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+
+	t := o.table()
+	for _, r := range results {
+		t.Add(r.row()...)
+	}
+	t.Print(w)
+	return nil
 }
 
 // measure reconciles one difference with memberlist, and then after each kind of absence.

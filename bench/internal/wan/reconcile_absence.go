@@ -23,6 +23,7 @@ const (
 var allAbsences = []string{partitioned, restarted, longGone}
 
 const (
+	ageTime      = time.Minute // for which the cluster rests with the shared records
 	shortAbsence = 30 * time.Second
 	longAbsence  = 15 * time.Minute // enough to collect every tombstone
 
@@ -98,7 +99,7 @@ func (a *absence) startRemote(ctx context.Context) (err error) {
 		cfg.Dir = a.dir
 		cfg.Sync = gossip.SyncNever
 	}
-	a.remote, err = a.world.startWith(ctx, cfg)
+	a.remote, err = a.world.start(ctx, cfg)
 	return err
 }
 
@@ -191,7 +192,7 @@ func (a *absence) reconcile(ctx context.Context) (cost returnCost, err error) {
 	}
 
 	// Count the duplicates and acknowledgments that are still to come.
-	if err := sleep(ctx, time.Second+2*a.path.maxRTT); err != nil {
+	if err := sleep(ctx, time.Second+2*a.path.rtt); err != nil {
 		return cost, err
 	}
 	cost.bytes = net.Counters().SentBytes - sent
@@ -231,7 +232,7 @@ func (a *absence) await(ctx context.Context, ok func() bool) error {
 // timeoutError returns the error for a run that has not converged within limit.
 func (a *absence) timeoutError(limit time.Duration) error {
 	err := fmt.Errorf("the remote node has not converged after %v of virtual time", limit)
-	if rtt := a.path.maxRTT; rtt > maxReliableRTT {
+	if rtt := a.path.rtt; rtt > maxReliableRTT {
 		return fmt.Errorf("%w; -rtt: %v exceeds the nodes' timeout for an exchange, so use at most %v", err, rtt, maxReliableRTT)
 	}
 	return err

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
 func TestReconcile(t *testing.T) {
@@ -65,7 +66,7 @@ func TestDifferenceIsVerified(t *testing.T) {
 	for _, kind := range allKinds {
 		d := newDifference(10, 6, kind, 1)
 		_, err := simulate(t.Context(), 1, func(ctx context.Context, w *world) (any, error) {
-			n, err := w.start(ctx, "a", "")
+			n, err := w.start(ctx, gossip.Config{Name: "a"})
 			if err != nil {
 				return nil, err
 			}

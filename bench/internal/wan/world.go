@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -23,7 +22,6 @@ const (
 	clusterName = "scuttlebutt"
 	remote      = "remote"         // the name of the node behind the path
 	settleTime  = 10 * time.Second // for a new cluster to form its links and become idle
-	keySize     = 20
 )
 
 // A world is an in-memory network and the nodes on it, in virtual time.
@@ -32,7 +30,7 @@ type world struct {
 	seeds  *rand.Rand
 	nodes  []*node
 	ends   []*memnet.Endpoint
-	others sync.WaitGroup // goroutines that end once the nodes and endpoints are closed
+	others sync.WaitGroup // goroutines that end with the simulation
 }
 
 // A node is a running node with one map.
@@ -40,49 +38,6 @@ type node struct {
 	*gossip.Node
 	data model.Map[string]
 }
-
-// verify checks that the node has exactly the given number of records, with the right values.
-func (n *node) verify(records, valueSize int) error {
-	if got := n.data.Len(); got != records {
-		return fmt.Errorf("node %s has %d records, want %d", n.Status().Self.Node, got, records)
-	}
-	for i := range records {
-		if got, _ := n.data.Get(key(i)); got != value(i, valueSize) {
-			return fmt.Errorf("node %s has the wrong value for record %d", n.Status().Self.Node, i)
-		}
-	}
-	return nil
-}
-
-// verify checks the records of all nodes.
-func (w *world) verify(records, valueSize int) error {
-	for _, n := range w.nodes {
-		if err := n.verify(records, valueSize); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// watch calls arrived whenever one of the world's nodes shows a key, until ctx is done. Nodes are
-// numbered in the order in which they started.
-func (w *world) watch(ctx context.Context, arrived func(node int, key string)) {
-	for i, n := range w.nodes {
-		w.others.Go(func() {
-			for change := range n.data.Watch(ctx, model.WatchConfig{}) {
-				arrived(i, change.Key)
-			}
-		})
-	}
-}
-
-// set writes a key on one of the world's nodes. It is a [writeFunc].
-func (w *world) set(ctx context.Context, writer int, key, value string) error {
-	return w.nodes[writer].data.Set(ctx, key, value)
-}
-
-// A writeFunc makes a node of the library, or of a baseline, write a key.
-type writeFunc func(ctx context.Context, writer int, key, value string) error
 
 // simulate calls f with a new world, and closes the world afterward. The context passed to f ends
 // soon after ctx does. Calls of simulate must not overlap.
@@ -133,13 +88,8 @@ func (w *world) join(name string) (*memnet.Endpoint, error) {
 	return end, err
 }
 
-// start starts a node with the default configuration. The zone may be empty.
-func (w *world) start(ctx context.Context, name, zone string) (*node, error) {
-	return w.startWith(ctx, gossip.Config{Name: name, Zone: zone})
-}
-
-// startWith starts a node with cfg, to which it adds the cluster name, the transport, and a seed.
-func (w *world) startWith(ctx context.Context, cfg gossip.Config) (*node, error) {
+// start starts a node with cfg, to which it adds the cluster name, the transport, and a seed.
+func (w *world) start(ctx context.Context, cfg gossip.Config) (*node, error) {
 	end, err := w.join(cfg.Name)
 	if err != nil {
 		return nil, err
@@ -171,7 +121,7 @@ func (w *world) startLocal(ctx context.Context, count int, p path) ([]*node, err
 		name := localName(i)
 		w.connectRemote(name, p)
 		var err error
-		if nodes[i], err = w.start(ctx, name, ""); err != nil {
+		if nodes[i], err = w.start(ctx, gossip.Config{Name: name}); err != nil {
 			return nil, err
 		}
 	}
@@ -198,9 +148,3 @@ func sleep(ctx context.Context, d time.Duration) error {
 		return ctx.Err()
 	}
 }
-
-// key returns the key of record i, which is its number in keySize digits.
-func key(i int) string { return fmt.Sprintf("%0*d", keySize, i) }
-
-// value returns the value of record i. The size must be at least keySize.
-func value(i, size int) string { return key(i) + strings.Repeat("v", size-keySize) }

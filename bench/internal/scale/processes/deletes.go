@@ -35,8 +35,8 @@ type collection struct {
 }
 
 // deletesPhase returns a phase whose only action is its load. The pause is the load's warm-up.
-func (o Options) deletesPhase(f *fleet) phase {
-	p := phase{name: "deletes", pause: o.shared.Settle, window: o.load}
+func (o options) deletesPhase(f *fleet) phase {
+	p := phase{name: "deletes", pause: o.settle, window: o.load}
 	keys := int((p.pause+p.window)/deleteInterval) + 1
 	p.load = &deletes{fleet: f, keys: keys, timeout: o.timeout}
 	return p

@@ -1,4 +1,4 @@
-// Package processes implements bench scale -processes, which runs each node in its own process, and
+// Package processes implements the scale subcommand, which runs each node in its own process, and
 // compares the cost of membership with plain memberlist's. The kernel counts all costs, so every
 // system is measured in the same way.
 //

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -20,56 +21,69 @@ const (
 	defaultStarvation = 30 * time.Second
 )
 
-// Shared holds the flags of bench scale that apply both with and without -processes. The caller
-// validates them.
-type Shared struct {
-	Tags     bool
-	Settle   time.Duration // pause before the idle phase
-	Rest     time.Duration // length of the idle phase
-	Overload time.Duration // length of the starvation
-	JSON     bool
+const help = `scale runs each node of a large cluster in its own process, and compares the cost of
+membership with plain memberlist's. It needs Linux and a git clone of the repository. For example:
+
+  bench scale -processes 100 -tags -key on -phases start,idle,restart,starve
+  bench scale -processes 100 -tags -key on -phases deploy,deletes,silence
+
+usage: bench scale -processes NODES [flags]
+
+`
+
+// options holds the validated flags.
+type options struct {
+	nodes    int
+	against  string
+	systems  []string
+	keys     []string
+	phases   []string
+	rate     float64
+	window   time.Duration
+	load     time.Duration
+	hold     time.Duration
+	timeout  time.Duration
+	settle   time.Duration // pause before the idle phase
+	rest     time.Duration // length of the idle phase
+	overload time.Duration // length of the starvation
+	tags     bool
+	json     bool
 }
 
-// Options holds the validated flags.
-type Options struct {
-	Nodes int // 0 without -processes
-
-	shared  Shared
-	against string
-	systems []string
-	keys    []string
-	phases  []string
-	rate    float64
-	window  time.Duration
-	load    time.Duration
-	hold    time.Duration
-	timeout time.Duration
-}
-
-// Flags holds -processes and the flags that depend on it.
-type Flags struct {
-	set     *flag.FlagSet
-	options Options
-}
-
-// DefineFlags adds the flags to fs.
-func DefineFlags(fs *flag.FlagSet) *Flags {
-	f := &Flags{set: fs}
-	o := &f.options
-	fs.IntVar(&o.Nodes, "processes", 0, "run this number of `nodes`, each in its own process, instead of the other measurements")
-	fs.StringVar(&o.against, "against", "", "with -processes, also measure the release at this `commit`")
-	fs.Func("systems", "with -processes, comma-separated `systems`: tree, release, memberlist (default: all, but release only with -against)",
+// parseFlags parses and validates the flags, and fills in the defaults.
+func parseFlags(args []string, stdout io.Writer) (options, error) {
+	var o options
+	fs := flag.NewFlagSet("scale", flag.ContinueOnError)
+	fs.IntVar(&o.nodes, "processes", 0, "number of `nodes`, each in its own process (required)")
+	fs.StringVar(&o.against, "against", "", "also measure the release at this `commit`")
+	fs.Func("systems", "comma-separated `systems`: tree, release, memberlist (default: all, but release only with -against)",
 		listOf(&o.systems, "tree", "release", "memberlist"))
-	fs.Func("key", "with -processes, comma-separated encryption `settings`: on, off (default: both)",
+	fs.Func("key", "comma-separated encryption `settings`: on, off (default: both)",
 		listOf(&o.keys, "on", "off"))
-	fs.Func("phases", "with -processes, comma-separated `phases`: start, idle, restart, tail, starve, deploy, rollout, deletes, silence (default: start and idle; -tags adds restart, and -overload adds starve)",
+	fs.Func("phases", "comma-separated `phases`: start, idle, restart, tail, starve, deploy, rollout, deletes, silence (default: start and idle; -tags adds restart, and -overload adds starve)",
 		listOf(&o.phases, "start", "idle", "restart", "tail", "starve", "deploy", "rollout", "deletes", "silence"))
-	fs.Float64Var(&o.rate, "rate", 10, "with -processes, `nodes` to start per second")
-	fs.DurationVar(&o.window, "window", 20*time.Second, "with -processes, how long to keep counting costs after the scheduled end of the starts, restarts, CPU shortage, or deploy, and after the collection that ends a tail or rollout")
-	fs.DurationVar(&o.load, "load", time.Minute, "with -processes, how long the deletes and silence phases are measured")
-	fs.DurationVar(&o.hold, "hold", 10*time.Second, "with -processes, how long every node's member list must stay complete for the cluster to count as settled")
-	fs.DurationVar(&o.timeout, "timeout", 2*time.Minute, "with -processes, how long to wait until every node's member list is complete, writes have arrived, or tombstones are collected")
-	return f
+	fs.Float64Var(&o.rate, "rate", 10, "`nodes` to start per second")
+	fs.DurationVar(&o.window, "window", 20*time.Second, "how long to keep counting costs after the scheduled end of the starts, restarts, CPU shortage, or deploy, and after the collection that ends a tail or rollout")
+	fs.DurationVar(&o.load, "load", time.Minute, "how long the deletes and silence phases are measured")
+	fs.DurationVar(&o.hold, "hold", 10*time.Second, "how long every node's member list must stay complete for the cluster to count as settled")
+	fs.DurationVar(&o.timeout, "timeout", 2*time.Minute, "how long to wait until every node's member list is complete, writes have arrived, or tombstones are collected")
+	fs.DurationVar(&o.rest, "rest", 10*time.Second, "length of the idle phase")
+	fs.DurationVar(&o.settle, "settle", 15*time.Second, "unmeasured time before the idle, deploy, rollout, deletes, and silence phases; after a start, nodes ping their silent peers for a while")
+	fs.DurationVar(&o.overload, "overload", 0, "`duration` of the CPU shortage in the starve phase (0 means 30s)")
+	fs.BoolVar(&o.tags, "tags", false, "start each node with a tag; discovery then lasts until all nodes show all tags")
+	fs.BoolVar(&o.json, "json", false, "print one JSON object per result instead of tables")
+	if err := cli.Parse(fs, args, help, stdout); err != nil {
+		return o, err
+	}
+	if !cli.Given(fs, "processes") {
+		return o, cli.Usagef("scale: -processes is required, as in: bench scale -processes 100")
+	}
+
+	o.setDefaults()
+	if err := o.validate(); err != nil {
+		return o, cli.Usagef("scale: %w", err)
+	}
+	return o, nil
 }
 
 // listOf returns a function that parses a comma-separated list of choices into list.
@@ -85,32 +99,7 @@ func listOf(list *[]string, choices ...string) func(string) error {
 	}
 }
 
-// Options validates the parsed flags, and fills in the defaults.
-func (f *Flags) Options(shared Shared) (Options, error) {
-	if !cli.Given(f.set, "processes") {
-		return Options{}, f.reject("needs -processes", "against", "systems", "key", "phases", "rate", "window", "load", "hold", "timeout")
-	}
-	if err := f.reject("does not apply to -processes", "nodes", "real", "digests", "writers", "cpuprofile", "quick"); err != nil {
-		return Options{}, err
-	}
-
-	o := f.options
-	o.shared = shared
-	o.setDefaults()
-	return o, o.validate()
-}
-
-// reject returns an error if the command line has one of the named flags.
-func (f *Flags) reject(reason string, names ...string) error {
-	for _, name := range names {
-		if cli.Given(f.set, name) {
-			return fmt.Errorf("-%s %s", name, reason)
-		}
-	}
-	return nil
-}
-
-func (o *Options) setDefaults() {
+func (o *options) setDefaults() {
 	if o.keys == nil {
 		o.keys = []string{"on", "off"}
 	}
@@ -124,37 +113,43 @@ func (o *Options) setDefaults() {
 
 	if o.phases == nil {
 		o.phases = []string{"start", "idle"}
-		if o.shared.Tags {
+		if o.tags {
 			o.phases = append(o.phases, "restart")
 		}
-		if o.shared.Overload > 0 {
+		if o.overload > 0 {
 			o.phases = append(o.phases, "starve")
 		}
 	}
 }
 
-func (o Options) validate() error {
+func (o options) validate() error {
 	validRate := o.rate >= minRate && o.rate <= maxRate // false for NaN
 	hasRelease := slices.Contains(o.systems, "release")
 	awaitsCollection := o.selected("tail") || o.selected("rollout")
 	switch {
-	case o.Nodes < minNodes || o.Nodes > maxNodes:
-		return fmt.Errorf("-processes: %d, want %d to %d", o.Nodes, minNodes, maxNodes)
+	case o.nodes < minNodes || o.nodes > maxNodes:
+		return fmt.Errorf("-processes: %d, want %d to %d", o.nodes, minNodes, maxNodes)
 	case !validRate:
 		return fmt.Errorf("-rate: %v, want %v to %v", o.rate, minRate, maxRate)
+	case o.settle < 0:
+		return fmt.Errorf("-settle: %v, want 0 or more", o.settle)
+	case o.rest <= 0:
+		return fmt.Errorf("-rest: %v, want more than 0", o.rest)
+	case o.overload < 0:
+		return fmt.Errorf("-overload: %v, want 0 or more", o.overload)
 	case hasRelease && o.against == "":
 		return errors.New("-systems: release needs -against")
 	case !hasRelease && o.against != "":
 		return errors.New("-against needs release in -systems")
-	case o.selected("restart") && !o.shared.Tags:
+	case o.selected("restart") && !o.tags:
 		return errors.New("-phases: restart needs -tags, because only its tag shows that a node has restarted")
 	case o.selected("tail") && !o.selected("restart"):
 		return errors.New("-phases: tail needs restart")
 	case awaitsCollection && !o.selected("idle"):
 		return errors.New("-phases: tail and rollout need idle, whose cost they subtract")
-	case awaitsCollection && !o.shared.Tags:
+	case awaitsCollection && !o.tags:
 		return errors.New("-phases: rollout needs -tags, because a node that never wrote leaves nothing to collect")
-	case !o.selected("starve") && o.shared.Overload > 0:
+	case !o.selected("starve") && o.overload > 0:
 		return errors.New("-overload needs starve in -phases")
 	case o.selected("deletes") && o.load < deleteInterval:
 		return fmt.Errorf("-load: %v, want at least %v for deletes", o.load, deleteInterval)
@@ -169,4 +164,4 @@ func checkWait(name string, d time.Duration) error {
 	return nil
 }
 
-func (o Options) selected(phase string) bool { return slices.Contains(o.phases, phase) }
+func (o options) selected(phase string) bool { return slices.Contains(o.phases, phase) }

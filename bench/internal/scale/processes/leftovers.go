@@ -22,7 +22,7 @@ type leftovers struct {
 
 // measureUntilCollected is like measure, but extends the window until the leftovers are collected.
 // A phase without steps begins where the previous window ended, so that no cost goes uncounted.
-func (o Options) measureUntilCollected(ctx context.Context, f *fleet, p phase, r *result) error {
+func (o options) measureUntilCollected(ctx context.Context, f *fleet, p phase, r *result) error {
 	begin := f.lastWindow.end
 	if err := o.measure(ctx, f, p, r); err != nil {
 		return err

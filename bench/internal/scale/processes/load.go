@@ -43,7 +43,7 @@ func (s schedule) run(ctx context.Context) ([]time.Time, error) {
 }
 
 // measureUnderLoad is like measure, but also runs the phase's load.
-func (o Options) measureUnderLoad(ctx context.Context, f *fleet, p phase, r *result) error {
+func (o options) measureUnderLoad(ctx context.Context, f *fleet, p phase, r *result) error {
 	commands, err := p.load.prepare(ctx)
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Options.Run rejects other systems before it needs these functions.
+// options.Run rejects other systems before it needs these functions.
 
 func isolateThread() (bool, error)       { return false, errors.ErrUnsupported }
 func cpuTime(int) (time.Duration, error) { return 0, errors.ErrUnsupported }

@@ -32,34 +32,34 @@ type phase struct {
 }
 
 // plan returns the selected phases. The start phase is always included, because the others need it.
-func (o Options) plan(f *fleet) []phase {
-	start := phase{name: "start", steps: o.Nodes, step: f.start}
+func (o options) plan(f *fleet) []phase {
+	start := phase{name: "start", steps: o.nodes, step: f.start}
 	start.interval = time.Duration(float64(time.Second) / o.rate)
 	start.window = start.due(start.steps-1) + o.window
 
-	idle := phase{name: "idle", pause: o.shared.Settle, window: o.shared.Rest}
+	idle := phase{name: "idle", pause: o.settle, window: o.rest}
 
 	// The restarted nodes are spread evenly over the start order, and never include the seed.
-	restart := phase{name: "restart", steps: min(maxRestarts, o.Nodes-1), interval: restartInterval}
+	restart := phase{name: "restart", steps: min(maxRestarts, o.nodes-1), interval: restartInterval}
 	restart.window = restart.due(restart.steps-1) + o.window
-	target := func(i int) int { return 1 + i*(o.Nodes-1)/restart.steps }
+	target := func(i int) int { return 1 + i*(o.nodes-1)/restart.steps }
 	restart.step = func(ctx context.Context, i int) error {
 		f.kill(target(i))
 		return f.start(ctx, target(i))
 	}
 
-	starvation := cmp.Or(o.shared.Overload, defaultStarvation)
+	starvation := cmp.Or(o.overload, defaultStarvation)
 	starve := phase{name: "starve", steps: 1, window: starvation + o.window}
 	starve.step = func(ctx context.Context, _ int) error { return f.starve(ctx, starvation) }
 
 	// A deploy replaces the nodes that the restart phase kills, on the same schedule.
 	deploy := restart
 	deploy.name = "deploy"
-	deploy.pause = o.shared.Settle
+	deploy.pause = o.settle
 	deploy.step = func(ctx context.Context, i int) error { return f.replace(ctx, target(i)) }
 
 	// The seed goes first, so that the new nodes join its successor, and don't retry a dead seed.
-	rollout := phase{name: "rollout", pause: o.shared.Settle, steps: o.Nodes, interval: restartInterval, awaitsCollection: true}
+	rollout := phase{name: "rollout", pause: o.settle, steps: o.nodes, interval: restartInterval, awaitsCollection: true}
 	rollout.window = rollout.due(rollout.steps-1) + o.window
 	var old []int
 	rollout.step = func(ctx context.Context, i int) error {
@@ -87,7 +87,7 @@ func (o Options) plan(f *fleet) []phase {
 func (p phase) due(step int) time.Duration { return time.Duration(step) * p.interval }
 
 // measure runs a phase, and fills in the figures of r.
-func (o Options) measure(ctx context.Context, f *fleet, p phase, r *result) error {
+func (o options) measure(ctx context.Context, f *fleet, p phase, r *result) error {
 	if err := cluster.Sleep(ctx, p.pause); err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func (o Options) measure(ctx context.Context, f *fleet, p phase, r *result) erro
 
 // judge reports whether a cluster has settled, and whether there is no more reason to wait. If
 // complete is set, all nodes have known each other since known. Times count from the action's end.
-func (o Options) judge(complete bool, known, now time.Duration) (settled, decided bool) {
+func (o options) judge(complete bool, known, now time.Duration) (settled, decided bool) {
 	if complete && known <= o.timeout {
 		held := now-known >= o.hold
 		return held, held

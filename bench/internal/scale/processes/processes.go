@@ -23,9 +23,22 @@ type system struct {
 	hasData       bool // plain memberlist has none
 }
 
-// Run measures each system, and prints the results. If it fails or is interrupted, it still prints
+// Run runs the scale subcommand.
+func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+	o, err := parseFlags(args, stdout)
+	if err != nil {
+		return err
+	}
+
+	if err := o.run(ctx, stdout, stderr); err != nil {
+		return fmt.Errorf("scale: %w", err)
+	}
+	return nil
+}
+
+// run measures each system, and prints the results. If it fails or is interrupted, it still prints
 // the finished phases. It leaves no processes or files behind.
-func (o Options) Run(ctx context.Context, stdout, progress io.Writer) (err error) {
+func (o options) run(ctx context.Context, stdout, progress io.Writer) (err error) {
 	if runtime.GOOS != "linux" {
 		return errors.New("-processes needs Linux, whose kernel counts the CPU time and traffic")
 	}
@@ -48,7 +61,7 @@ func (o Options) Run(ctx context.Context, stdout, progress io.Writer) (err error
 	var rows []result
 	defer func() { o.printTables(stdout, rows) }()
 	emit := func(r result) error {
-		if o.shared.JSON {
+		if o.json {
 			return json.NewEncoder(stdout).Encode(r)
 		}
 		rows = append(rows, r)
@@ -66,7 +79,7 @@ func (o Options) Run(ctx context.Context, stdout, progress io.Writer) (err error
 }
 
 // buildSystems builds the selected node programs in tmp.
-func (o Options) buildSystems(ctx context.Context, tmp string, progress io.Writer) ([]system, error) {
+func (o options) buildSystems(ctx context.Context, tmp string, progress io.Writer) ([]system, error) {
 	repo, err := checkout.Find(ctx, ".", nodeDir)
 	if err != nil {
 		return nil, err
@@ -87,7 +100,7 @@ func (o Options) buildSystems(ctx context.Context, tmp string, progress io.Write
 	for _, kind := range o.systems {
 		s := sources[kind]
 		fmt.Fprintf(progress, "scale: building %s\n", s.name)
-		program, err := checkout.Build(ctx, s.tree, nodeDir+"/"+s.pkg, "", tmp, kind)
+		program, err := checkout.Build(ctx, s.tree, nodeDir+"/"+s.pkg, tmp, kind)
 		if err != nil {
 			return nil, fmt.Errorf("building %s: %w", s.name, err)
 		}
@@ -96,7 +109,7 @@ func (o Options) buildSystems(ctx context.Context, tmp string, progress io.Write
 	return systems, nil
 }
 
-func (o Options) extractRelease(ctx context.Context, repo checkout.Repository, dir string) error {
+func (o options) extractRelease(ctx context.Context, repo checkout.Repository, dir string) error {
 	commit, err := repo.Resolve(ctx, o.against)
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -108,14 +121,14 @@ func (o Options) extractRelease(ctx context.Context, repo checkout.Repository, d
 }
 
 // measureCluster takes a new cluster through the phases, and emits each result.
-func (o Options) measureCluster(ctx context.Context, s system, key string, emit func(result) error, progress io.Writer) error {
+func (o options) measureCluster(ctx context.Context, s system, key string, emit func(result) error, progress io.Writer) error {
 	return inNetwork(func(isolated bool) error {
-		f := newFleet(s, o.Nodes, key == "on", o.shared.Tags)
+		f := newFleet(s, o.nodes, key == "on", o.tags)
 		defer f.close()
 
 		for _, p := range o.plan(f) {
-			fmt.Fprintf(progress, "scale: %d processes, %s, key %s: %s\n", o.Nodes, s.name, key, p.name)
-			r := result{Case: "processes", Phase: p.name, System: s.name, Nodes: o.Nodes, Key: key == "on", Tags: o.shared.Tags, Isolated: isolated}
+			fmt.Fprintf(progress, "scale: %d processes, %s, key %s: %s\n", o.nodes, s.name, key, p.name)
+			r := result{Case: "processes", Phase: p.name, System: s.name, Nodes: o.nodes, Key: key == "on", Tags: o.tags, Isolated: isolated}
 			measure := o.measure
 			if p.load != nil {
 				measure = o.measureUnderLoad

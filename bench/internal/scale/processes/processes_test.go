@@ -3,7 +3,6 @@
 package processes
 
 import (
-	"flag"
 	"io"
 	"strings"
 	"testing"
@@ -19,22 +18,13 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func parse(args string, shared Shared) (Options, error) {
-	fs := flag.NewFlagSet("scale", flag.ContinueOnError)
-	fs.SetOutput(io.Discard)
-	fs.Bool("quick", false, "")
-	flags := DefineFlags(fs)
-	if err := fs.Parse(strings.Fields(args)); err != nil {
-		return Options{}, err
-	}
-	return flags.Options(shared)
-}
-
 func TestInvalidFlags(t *testing.T) {
 	for args, want := range map[string]string{
-		"-rate 5":                               "-rate needs -processes",
+		"-rate 5":                               "-processes is required",
 		"-processes 1":                          "-processes: 1, want 2",
-		"-processes 3 -quick":                   "-quick does not apply",
+		"-processes 3 -rest 0s":                 "-rest: 0s",
+		"-processes 3 -settle -1s":              "-settle: -1s",
+		"-processes 3 -overload -1s":            "-overload: -1s",
 		"-processes 3 -rate NaN":                "-rate: NaN",
 		"-processes 3 -key yes":                 `"yes" is not one of on, off`,
 		"-processes 3 -phases restart":          "restart needs -tags",
@@ -47,7 +37,7 @@ func TestInvalidFlags(t *testing.T) {
 		"-processes 3 -phases deletes -load 1s": "want at least 2s",
 		"-processes 3 -window 0s":               "-window: 0s",
 	} {
-		if _, err := parse(args, Shared{}); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := parseFlags(strings.Fields(args), io.Discard); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error = %v, want %q", args, err, want)
 		}
 	}
@@ -192,7 +182,7 @@ func TestSummarizeDelivery(t *testing.T) {
 }
 
 func TestJudge(t *testing.T) {
-	o := Options{hold: 10, timeout: 60}
+	o := options{hold: 10, timeout: 60}
 	for _, tt := range []struct {
 		known, now                 time.Duration
 		complete, settled, decided bool

@@ -40,7 +40,7 @@ type result struct {
 }
 
 // printTables prints the results, if there are any.
-func (o Options) printTables(w io.Writer, results []result) {
+func (o options) printTables(w io.Writer, results []result) {
 	if len(results) > 0 {
 		o.printCosts(w, results)
 	}
@@ -56,13 +56,13 @@ func (o Options) printTables(w io.Writer, results []result) {
 }
 
 // printCosts prints the figures that all phases have, grouped by phase.
-func (o Options) printCosts(w io.Writer, results []result) {
+func (o options) printCosts(w io.Writer, results []result) {
 	tags := "without tags"
-	if o.shared.Tags {
+	if o.tags {
 		tags = "with tags"
 	}
 	t := report.Table{
-		Title: fmt.Sprintf("%d nodes %s, each in its own process\n", o.Nodes, tags) +
+		Title: fmt.Sprintf("%d nodes %s, each in its own process\n", o.nodes, tags) +
 			"Costs are those of all nodes during the window. The time until all know each other runs from the end of the action.",
 		Header: []string{
 			"phase", "key", "system", "action\n(s)", "all known\n(s)", "window\n(s)", "CPU\n(s)", "% of a core\nper node", "final",
@@ -97,7 +97,7 @@ func (r result) key() string {
 	return "off"
 }
 
-func (o Options) row(r result) []string {
+func (o options) row(r result) []string {
 	known := report.Fixed(r.Known, 1)
 	if !r.Settled {
 		known = fmt.Sprintf("not in %g s", o.timeout.Seconds())
@@ -160,7 +160,7 @@ func printLeftovers(w io.Writer, results []result) {
 }
 
 // summary returns the main figures in one line, to show before the tables are complete.
-func (o Options) summary(r result) string {
+func (o options) summary(r result) string {
 	s := fmt.Sprintf("all known after %.1f s", r.Known)
 	if !r.Settled {
 		s = fmt.Sprintf("not settled in %g s", o.timeout.Seconds())

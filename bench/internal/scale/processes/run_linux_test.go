@@ -12,17 +12,15 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 )
 
 // run runs three tagged nodes, and checks that no process or file remains.
 func run(ctx context.Context, t *testing.T, args string, stdout, progress io.Writer) error {
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
-	o, err := parse("-processes 3 -key on -window 1s -hold 1s "+args, Shared{Tags: true, Rest: time.Hour, JSON: true})
-	must(t, err)
+	const common = "-processes 3 -key on -window 1s -hold 1s -tags -settle 0s -rest 1h -json "
 
-	err = o.Run(ctx, stdout, progress)
+	err := Run(ctx, strings.Fields(common+args), stdout, progress)
 
 	if _, err := syscall.Wait4(-1, nil, syscall.WNOHANG, nil); !errors.Is(err, syscall.ECHILD) {
 		t.Errorf("wait = %v, want no child processes", err)
@@ -103,7 +101,7 @@ func TestInterrupt(t *testing.T) {
 
 // A node exits when its input ends, as it does when the benchmark is killed.
 func TestNodeEndsWithInput(t *testing.T) {
-	systems, err := Options{systems: []string{"memberlist"}}.buildSystems(t.Context(), t.TempDir(), io.Discard)
+	systems, err := options{systems: []string{"memberlist"}}.buildSystems(t.Context(), t.TempDir(), io.Discard)
 	must(t, err)
 	must(t, exec.CommandContext(t.Context(), systems[0].program).Run())
 }

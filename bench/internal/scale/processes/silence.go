@@ -44,11 +44,11 @@ type delivery struct {
 }
 
 // silencePhase returns a phase that suspends nodes. The pause is the load's warm-up.
-func (o Options) silencePhase(f *fleet) phase {
-	minority := (o.Nodes - 1) / 2
+func (o options) silencePhase(f *fleet) phase {
+	minority := (o.nodes - 1) / 2
 	losses := max(1, min(int(o.load/minLossInterval), minority))
 
-	p := phase{name: "silence", pause: o.shared.Settle, window: o.load, steps: losses}
+	p := phase{name: "silence", pause: o.settle, window: o.load, steps: losses}
 	p.interval = o.load / time.Duration(losses)
 	s := &silence{fleet: f, losses: losses, writes: int((p.pause + p.window) / writeInterval), timeout: o.timeout}
 	p.step = s.suspend
