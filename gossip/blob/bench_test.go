@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,6 +24,41 @@ const (
 	smallBlob = 1000
 	smallFile = smallBlob + sha256.Size
 )
+
+// BenchmarkFetch reads a blob of 64 MiB from another node over loopback sockets, which includes
+// verifying and storing it.
+func BenchmarkFetch(b *testing.B) {
+	const size = 64 << 20
+	ctx := b.Context()
+	open := func(n *fixture.Node) *blob.Store {
+		s, err := blob.Open(ctx, n.Node, blob.Config{Dir: b.TempDir()})
+		fixture.Must(b, err)
+		b.Cleanup(func() { _ = s.Close() })
+		return s
+	}
+	seed := fixture.ListenBare(b, "source")
+	ref, err := open(seed).Put(ctx, "large", bytes.NewReader(content(1, size)), 1)
+	fixture.Must(b, err)
+
+	b.SetBytes(size)
+	for i := 0; b.Loop(); i++ {
+		b.StopTimer()
+		n := fixture.ListenBare(b, fmt.Sprint("reader", i), fixture.Join(seed))
+		s := open(n)
+		gossiptest.Eventually(b, "the reader knows the source", func() bool { return slices.Contains(s.Stores(), "source") })
+		b.StartTimer()
+
+		r, err := s.Get(ctx, ref)
+		fixture.Must(b, err)
+		if got, err := io.Copy(io.Discard, r); err != nil || got != size {
+			b.Fatalf("read %d bytes with error %v, want %d", got, err, size)
+		}
+
+		b.StopTimer()
+		fixture.Must(b, errors.Join(r.Close(), s.Close(), n.Leave(ctx)))
+		b.StartTimer()
+	}
+}
 
 // BenchmarkEvict measures a Put that evicts a tenth of a full store's blobs as surplus. Use -benchtime 1x.
 func BenchmarkEvict(b *testing.B) {
