@@ -20,7 +20,7 @@ func TestJournalNamesOfReleases(t *testing.T) {
 	if *writeJournal != "" {
 		inCluster(t, recordJournal)
 	}
-	for _, recording := range []string{"journal-31e2fee4", "journal-9502752a", "journal-f4a2bcfa", "journal-a0397c6b", "journal-6efe84a0", "journal-10950892", "journal-0886de07", "journal-728828c9"} {
+	for _, recording := range []string{"journal-31e2fee4", "journal-9502752a", "journal-f4a2bcfa", "journal-a0397c6b", "journal-6efe84a0", "journal-10950892", "journal-0886de07", "journal-728828c9", "journal-3038a91f"} {
 		for lost, pinned := range map[string][]string{"none": journalNames, "first": journalNames[1:], "second": journalNames[:1]} {
 			t.Run(recording+"/"+lost+" lost", func(t *testing.T) {
 				inCluster(t, func(t *testing.T, c *cluster) {

@@ -115,6 +115,15 @@ var pinRecordings = []pinRecording{{
 		oldRef:     `946688340002 7 "a"`,
 		pendingRef: `946688340002 10 "a"`,
 	},
+}, {
+	name:   "pins-3038a91f",
+	staged: "\x00put/D3A6J5H3MKRH4P7BBWQUJBOORU",
+	writes: map[string]string{
+		lostRef:    `946688340001 3 "a"`,
+		firstRef:   `946688340002 4 "a"`,
+		oldRef:     `946688340002 7 "a"`,
+		pendingRef: `946688340002 10 "a"`,
+	},
 }}
 
 // The current code reads the hidden pins and the journals that earlier releases wrote.

@@ -22,7 +22,7 @@ func TestBlobsOfReleases(t *testing.T) {
 	if *writeBlobs != "" {
 		bubble.Test(t, recordBlobs)
 	}
-	for _, name := range []string{"blobs-d4e7f7d0", "blobs-1d742eda", "blobs-31e2fee4", "blobs-9502752a", "blobs-f4a2bcfa", "blobs-a0397c6b", "blobs-6efe84a0", "blobs-10950892", "blobs-0886de07", "blobs-728828c9"} {
+	for _, name := range []string{"blobs-d4e7f7d0", "blobs-1d742eda", "blobs-31e2fee4", "blobs-9502752a", "blobs-f4a2bcfa", "blobs-a0397c6b", "blobs-6efe84a0", "blobs-10950892", "blobs-0886de07", "blobs-728828c9", "blobs-3038a91f"} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				time.Sleep(time.Hour) // each bubble starts at the same time, so this follows the recording

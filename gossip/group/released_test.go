@@ -26,7 +26,7 @@ func TestGroupsOfReleases(t *testing.T) {
 	if *writeGroups != "" {
 		bubble.Test(t, recordGroups)
 	}
-	for _, name := range []string{"groups-d4e7f7d0", "groups-1d742eda", "groups-31e2fee4", "groups-9502752a", "groups-f4a2bcfa", "groups-a0397c6b", "groups-6efe84a0", "groups-10950892", "groups-0886de07", "groups-728828c9"} {
+	for _, name := range []string{"groups-d4e7f7d0", "groups-1d742eda", "groups-31e2fee4", "groups-9502752a", "groups-f4a2bcfa", "groups-a0397c6b", "groups-6efe84a0", "groups-10950892", "groups-0886de07", "groups-728828c9", "groups-3038a91f"} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				time.Sleep(time.Hour) // each bubble starts at the same time, so this follows the recording
@@ -96,7 +96,7 @@ func TestHoldersOfReleases(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) { recordDeparture(t, dir) })
 		fixture.Record(t, *writeHolders, dir)
 	}
-	for _, name := range []string{"holders-1d742eda", "holders-31e2fee4", "holders-9502752a", "holders-f4a2bcfa", "holders-a0397c6b", "holders-6efe84a0", "holders-10950892", "holders-0886de07", "holders-728828c9"} {
+	for _, name := range []string{"holders-1d742eda", "holders-31e2fee4", "holders-9502752a", "holders-f4a2bcfa", "holders-a0397c6b", "holders-6efe84a0", "holders-10950892", "holders-0886de07", "holders-728828c9", "holders-3038a91f"} {
 		dir := fixture.Unpack(t, name)
 		t.Run(name+"/peers file", func(t *testing.T) {
 			inCluster(t, func(t *testing.T, c *cluster) { checkPeersFile(t, c, dir) })

@@ -20,7 +20,7 @@ func TestValuesOfReleases(t *testing.T) {
 	if *writeValues != "" {
 		bubble.Test(t, recordValues)
 	}
-	for _, name := range []string{"values-d4e7f7d0", "values-1d742eda", "values-31e2fee4", "values-9502752a", "values-f4a2bcfa", "values-a0397c6b", "values-6efe84a0", "values-10950892", "values-0886de07", "values-728828c9"} {
+	for _, name := range []string{"values-d4e7f7d0", "values-1d742eda", "values-31e2fee4", "values-9502752a", "values-f4a2bcfa", "values-a0397c6b", "values-6efe84a0", "values-10950892", "values-0886de07", "values-728828c9", "values-3038a91f"} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				time.Sleep(time.Hour) // each bubble starts at the same time, so this follows the recording

@@ -49,7 +49,7 @@ func TestExportsOfReleases(t *testing.T) {
 	if *writeExport != "" {
 		synctest.Test(t, recordExport)
 	}
-	for _, name := range []string{"export-d4e7f7d0", "export-1d742eda", "export-31e2fee4", "export-9502752a", "export-f4a2bcfa", "export-a0397c6b", "export-6efe84a0", "export-10950892", "export-0886de07", "export-728828c9"} {
+	for _, name := range []string{"export-d4e7f7d0", "export-1d742eda", "export-31e2fee4", "export-9502752a", "export-f4a2bcfa", "export-a0397c6b", "export-6efe84a0", "export-10950892", "export-0886de07", "export-728828c9", "export-3038a91f"} {
 		export, err := os.ReadFile(filepath.Join("testdata", name+".jsonl"))
 		if err != nil {
 			t.Fatal(err)

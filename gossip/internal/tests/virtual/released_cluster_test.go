@@ -31,7 +31,7 @@ var (
 // recordedCommits are the releases from 0.2 on. Each has one recording of each kind.
 var recordedCommits = []string{
 	"81a32fe", "627c2be", "d4e7f7d0", "1d742eda", "31e2fee4", "9502752a",
-	"f4a2bcfa", "a0397c6b", "6efe84a0", "10950892", "0886de07", "728828c9",
+	"f4a2bcfa", "a0397c6b", "6efe84a0", "10950892", "0886de07", "728828c9", "3038a91f",
 }
 
 // versionlessPrunings are the releases that stored no version with a pruning.

@@ -19,7 +19,7 @@ func TestCountersOfReleases(t *testing.T) {
 	if *writeCounters != "" {
 		bubble.Test(t, recordCounters)
 	}
-	for _, name := range []string{"counters-31e2fee4", "counters-9502752a", "counters-f4a2bcfa", "counters-a0397c6b", "counters-6efe84a0", "counters-10950892", "counters-0886de07", "counters-728828c9"} {
+	for _, name := range []string{"counters-31e2fee4", "counters-9502752a", "counters-f4a2bcfa", "counters-a0397c6b", "counters-6efe84a0", "counters-10950892", "counters-0886de07", "counters-728828c9", "counters-3038a91f"} {
 		for _, source := range []string{"store", "backup"} {
 			t.Run(name+"/"+source, func(t *testing.T) {
 				bubble.Test(t, func(t *testing.T) {

@@ -21,7 +21,7 @@ func TestHoldsOfReleases(t *testing.T) {
 	if *writeHolds != "" {
 		bubble.Test(t, recordHold)
 	}
-	for _, name := range []string{"holds-f4a2bcfa", "holds-a0397c6b", "holds-6efe84a0", "holds-10950892", "holds-0886de07", "holds-728828c9"} {
+	for _, name := range []string{"holds-f4a2bcfa", "holds-a0397c6b", "holds-6efe84a0", "holds-10950892", "holds-0886de07", "holds-728828c9", "holds-3038a91f"} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				time.Sleep(7 * time.Minute) // each bubble starts at the same time

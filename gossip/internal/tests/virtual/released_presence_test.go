@@ -36,7 +36,7 @@ func TestPresenceOfReleases(t *testing.T) {
 	if *writePresence != "" {
 		bubble.Test(t, func(t *testing.T) { recordPresence(t, *writePresence, firstRecordedProcess, secondRecordedProcess) })
 	}
-	for _, name := range []string{"presence-31e2fee4", "presence-9502752a", "presence-f4a2bcfa", "presence-a0397c6b", "presence-6efe84a0", "presence-10950892", "presence-0886de07", "presence-728828c9"} {
+	for _, name := range []string{"presence-31e2fee4", "presence-9502752a", "presence-f4a2bcfa", "presence-a0397c6b", "presence-6efe84a0", "presence-10950892", "presence-0886de07", "presence-728828c9", "presence-3038a91f"} {
 		for _, source := range []string{"store", "backup"} {
 			for _, process := range []string{firstRecordedProcess, secondRecordedProcess} {
 				t.Run(name+"/"+source+"/"+process, func(t *testing.T) {
@@ -55,7 +55,7 @@ func TestInventedProcessesOfReleases(t *testing.T) {
 	if *writeInvented != "" {
 		bubble.Test(t, func(t *testing.T) { recordPresence(t, *writeInvented, unknownProcess, unknownProcess) })
 	}
-	for _, name := range []string{"invented-9502752a", "invented-f4a2bcfa", "invented-a0397c6b", "invented-6efe84a0", "invented-10950892", "invented-0886de07", "invented-728828c9"} {
+	for _, name := range []string{"invented-9502752a", "invented-f4a2bcfa", "invented-a0397c6b", "invented-6efe84a0", "invented-10950892", "invented-0886de07", "invented-728828c9", "invented-3038a91f"} {
 		for _, source := range []string{"store", "backup"} {
 			for listed, process := range map[string]string{"no ID": unknownProcess, "another ID": firstRecordedProcess} {
 				t.Run(name+"/"+source+"/"+listed, func(t *testing.T) {

@@ -21,7 +21,7 @@ func TestServersOfReleases(t *testing.T) {
 	if *writeServers != "" {
 		bubble.Test(t, recordServers)
 	}
-	for _, name := range []string{"servers-6efe84a0", "servers-10950892", "servers-0886de07", "servers-728828c9"} {
+	for _, name := range []string{"servers-6efe84a0", "servers-10950892", "servers-0886de07", "servers-728828c9", "servers-3038a91f"} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				time.Sleep(2 * time.Minute) // each bubble starts at the same time

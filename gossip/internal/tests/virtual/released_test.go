@@ -28,7 +28,7 @@ func TestRegistersOfReleases(t *testing.T) {
 	if *writeRegisters != "" {
 		bubble.Test(t, recordRegisters)
 	}
-	for _, name := range []string{"registers-1d742eda", "registers-31e2fee4", "registers-9502752a", "registers-f4a2bcfa", "registers-a0397c6b", "registers-6efe84a0", "registers-10950892", "registers-0886de07", "registers-728828c9"} {
+	for _, name := range []string{"registers-1d742eda", "registers-31e2fee4", "registers-9502752a", "registers-f4a2bcfa", "registers-a0397c6b", "registers-6efe84a0", "registers-10950892", "registers-0886de07", "registers-728828c9", "registers-3038a91f"} {
 		dir := fixture.Unpack(t, name)
 		t.Run(name+"/store", func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -112,7 +112,7 @@ func TestNamesOfReleases(t *testing.T) {
 	if *writeNames != "" {
 		bubble.Test(t, recordNames)
 	}
-	for _, name := range []string{"names-1d742eda", "names-31e2fee4", "names-9502752a", "names-f4a2bcfa", "names-a0397c6b", "names-6efe84a0", "names-10950892", "names-0886de07", "names-728828c9"} {
+	for _, name := range []string{"names-1d742eda", "names-31e2fee4", "names-9502752a", "names-f4a2bcfa", "names-a0397c6b", "names-6efe84a0", "names-10950892", "names-0886de07", "names-728828c9", "names-3038a91f"} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				time.Sleep(time.Hour) // each bubble starts at the same time, so this follows the recording
