@@ -279,12 +279,12 @@ func TestEnginesOfTwoReleases(t *testing.T) {
 	}
 }
 
-// Current nodes may differ in MaxUpdate from each other and from the previous release. Every node
-// accepts the larger updates of the others.
+// Nodes of both releases may differ in MaxUpdate. Every node accepts the larger updates of the
+// others.
 func TestMaxUpdateOfTwoReleases(t *testing.T) {
 	t.Parallel()
 	c := &cluster{t: t, rng: rand.New(rand.NewSource(1)), now: 1_700_000_000_000}
-	for i, n := range []*engineProcess{{release: previous}, {release: current, maxUpdate: 2000}, {release: previous}, {release: current, maxUpdate: 8 << 20}} {
+	for i, n := range []*engineProcess{{release: previous}, {release: current, maxUpdate: 2000}, {release: previous, maxUpdate: 2000}, {release: current, maxUpdate: 8 << 20}} {
 		n.name = fmt.Sprint("n", i)
 		c.nodes = append(c.nodes, n)
 		c.start(n, n.release, false)

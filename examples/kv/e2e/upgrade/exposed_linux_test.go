@@ -24,20 +24,18 @@ func newNetwork(t *testing.T) func(args ...string) *exec.Cmd {
 	return func(args ...string) *exec.Cmd { return exec.Command("nsenter", slices.Concat(enter, args)...) }
 }
 
-// A cluster that serves a network without a key or tokens is upgraded with the manual's steps, one
-// daemon at a time, and then rolled back.
+// A cluster that serves a network without a key or tokens is upgraded one daemon at a time, and
+// then rolled back. Its flags stay the same.
 func TestUpgradeOfUnprotectedCluster(t *testing.T) {
 	t.Parallel()
 	enter := newNetwork(t)
 	ips := []string{"10.77.0.1", "10.77.0.2", "10.77.0.3"}
 	dir := t.TempDir()
-	command := func(r release, ip string, flags ...string) *exec.Cmd {
-		args := []string{r.kv, "-name", ip, "-bind", ip, "-http", ip, "-data", dir + "/" + ip, "-join", strings.Join(ips, ",")}
-		return enter(append(args, flags...)...)
-	}
 	daemons := map[string]*proctest.Process{}
-	start := func(r release, ip string, flags ...string) {
-		daemons[ip] = proctest.Start(t, ip+" ("+r.name+")", command(r, ip, flags...))
+	start := func(r release, ip string) {
+		cmd := enter(r.kv, "-name", ip, "-bind", ip, "-http", ip, "-data", dir+"/"+ip, "-join", strings.Join(ips, ","),
+			"-key", "plain", "-access", "anyone")
+		daemons[ip] = proctest.Start(t, ip+" ("+r.name+")", cmd)
 		daemons[ip].AwaitServing(ip)
 	}
 
@@ -70,22 +68,11 @@ func TestUpgradeOfUnprotectedCluster(t *testing.T) {
 	}
 	checkReplicates()
 
-	for _, ip := range ips {
-		daemons[ip].Stop(syscall.SIGTERM)
-		for remedy, flags := range map[string][]string{"-access": {"-key", "plain"}, "-key plain": {"-access", "anyone"}} {
-			cmd := command(current, ip, flags...)
-			out, _ := cmd.CombinedOutput()
-			if code := cmd.ProcessState.ExitCode(); code != 2 || !strings.Contains(string(out), remedy) {
-				t.Fatalf("with only %q: got status %d and %q, want 2 and %q", flags, code, out, remedy)
-			}
+	for _, r := range []release{current, previous} {
+		for _, ip := range ips {
+			daemons[ip].Stop(syscall.SIGTERM)
+			start(r, ip)
+			checkReplicates()
 		}
-		start(current, ip, "-key", "plain", "-access", "anyone")
-		checkReplicates()
-	}
-
-	for _, ip := range ips {
-		daemons[ip].Stop(syscall.SIGTERM)
-		start(previous, ip, "-key", "plain") // it would take "anyone" for a file
-		checkReplicates()
 	}
 }

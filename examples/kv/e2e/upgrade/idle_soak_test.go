@@ -12,8 +12,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// The previous release closes a link on which it hears nothing, so a link to it needs heartbeats,
-// whichever end has dialed.
+// Both releases agree on when a link may be silent, so neither closes an idle one, whichever end
+// has dialed.
 func TestIdleMixedLinksStayUp(t *testing.T) {
 	var daemons []*daemon
 	var seeds []string

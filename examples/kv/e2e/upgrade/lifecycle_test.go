@@ -46,6 +46,7 @@ func TestGroupsAndBlobsMoveBetweenReleases(t *testing.T) {
 	}{
 		{previous, current, "Decommission", 2},
 		{current, previous, "Decommission", 2},
+		{previous, current, "Leave", 1},
 		{current, previous, "Leave", 1},
 	} {
 		t.Run(tt.call+" of "+tt.from.name, func(t *testing.T) {

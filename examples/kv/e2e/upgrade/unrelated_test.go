@@ -56,16 +56,7 @@ func TestMovedDirectoryNeedsJoin(t *testing.T) {
 	worker.Terminate()
 	test.Terminate()
 	worker.start(current, []string{prod.gossip})
-	for _, d := range []*daemon{worker, prod} {
-		gossiptest.Eventually(t, d.name+" explains the refusal", func() error {
-			body, err := d.do("GET", "/readyz?verbose", "")
-			isExplained := strings.Contains(string(body), "unrelated clusters") && strings.Contains(string(body), "kv join")
-			if isReady := err == nil; !isExplained || isReady != (d == prod) {
-				return errors.Join(fmt.Errorf("/readyz says %q", body), err)
-			}
-			return nil
-		})
-	}
+	awaitRefusal(t, worker, prod)
 	awaitKeys(t, []string{"prod"}, prod, other)
 
 	if _, err := worker.do("POST", "/v1/join?addr="+prod.gossip, ""); err != nil {
@@ -80,16 +71,39 @@ func TestMovedDirectoryNeedsJoin(t *testing.T) {
 	awaitKeys(t, both, worker)
 }
 
-// A daemon of the previous release could not explain a refusal, and so never gets one.
-func TestPreviousReleaseIsNeverRefused(t *testing.T) {
+// A seed of either release refuses a daemon of the other that has another cluster's directory.
+func TestUnrelatedClustersOfTwoReleases(t *testing.T) {
 	t.Parallel()
-	test, worker := storedPair(t, "test", "worker")
-	prod, other := storedPair(t, "prod", "other")
-	prod.Terminate()
-	prod.start(current, []string{other.gossip})
+	for _, tt := range []struct{ seed, moved release }{{current, previous}, {previous, current}} {
+		t.Run("seed="+tt.seed.name, func(t *testing.T) {
+			t.Parallel()
+			test, worker := storedPair(t, "test", "worker")
+			prod, other := storedPair(t, "prod", "other")
+			prod.Terminate()
+			prod.start(tt.seed, []string{other.gossip})
+			awaitKeys(t, []string{"prod"}, prod)
 
-	worker.Terminate()
-	test.Terminate()
-	worker.start(previous, []string{prod.gossip})
-	awaitKeys(t, []string{"prod", "test"}, worker, prod, other)
+			worker.Terminate()
+			test.Terminate()
+			worker.start(tt.moved, []string{prod.gossip})
+			awaitRefusal(t, worker, prod)
+			awaitKeys(t, []string{"prod"}, prod, other)
+		})
+	}
+}
+
+// awaitRefusal waits until both daemons explain that their clusters are unrelated, and only the
+// seed is ready.
+func awaitRefusal(t *testing.T, moved, seed *daemon) {
+	t.Helper()
+	for _, d := range []*daemon{moved, seed} {
+		gossiptest.Eventually(t, d.name+" explains the refusal", func() error {
+			body, err := d.do("GET", "/readyz?verbose", "")
+			isExplained := strings.Contains(string(body), "unrelated clusters") && strings.Contains(string(body), "kv join")
+			if isReady := err == nil; !isExplained || isReady != (d == seed) {
+				return errors.Join(fmt.Errorf("/readyz says %q", body), err)
+			}
+			return nil
+		})
+	}
 }
