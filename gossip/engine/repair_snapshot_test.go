@@ -81,6 +81,15 @@ func TestTwoDirtyNodes(t *testing.T) {
 // newDirtyWorld returns a clean node p that has written the given number of updates, and a node x
 // that has been dirty and cut off from p for the duration d.
 func newDirtyWorld(t *testing.T, d time.Duration, updates int, cfg engine.Config) (w *world, p, x *node) {
+	return newDirtyWorldAfter(t, d, cfg, func(w *world, p *node) {
+		w.mustWriteDrafts(p, "s", drafts(updates-1, func(i int) model.Draft {
+			return draft(fmt.Sprint("k", i), strings.Repeat("v", 100))
+		})...)
+	})
+}
+
+// newDirtyWorldAfter is like newDirtyWorld, but write makes all updates of p except the first.
+func newDirtyWorldAfter(t *testing.T, d time.Duration, cfg engine.Config, write func(w *world, p *node)) (w *world, p, x *node) {
 	w = newWorld(t, 1, 0, cfg)
 	p, x = w.add("p"), w.add("x")
 	first, second := update(1, "i"), update(2, "j")
@@ -88,10 +97,9 @@ func newDirtyWorld(t *testing.T, d time.Duration, updates int, cfg engine.Config
 	w.recordUpdate(second)
 	inject(t, w, p, newMessage(message.Push, 1, batch(writer, first, second)))
 	w.mustWrite(p, "s", "i", "supersedes the first")
-	w.mustWriteDrafts(p, "s", drafts(updates-1, func(i int) model.Draft {
-		return draft(fmt.Sprint("k", i), strings.Repeat("v", 100))
-	})...)
-	for _, m := range []*message.Message{syn(1, entry(p.e.Self(), clock.Version(updates)), entry(writer, 2)), fin(1, batch(writer, second))} {
+	write(w, p)
+	last := p.e.Vector().Version(p.e.Self())
+	for _, m := range []*message.Message{syn(1, entry(p.e.Self(), last), entry(writer, 2)), fin(1, batch(writer, second))} {
 		m.From.Node = "dead"
 		inject(t, w, x, m)
 	}
@@ -138,6 +146,69 @@ func TestSnapshotIsConsistent(t *testing.T) {
 	}
 	w.intercept = nil
 	w.converge(time.Minute)
+}
+
+// A snapshot ends early if its values are deleted while it is being sent, so that the receiver does
+// not fetch and show them all. It continues if they are overwritten, or if most of them stay,
+// because a new snapshot would be about as large (R5).
+func TestOutdatedSnapshot(t *testing.T) {
+	t.Parallel()
+	const keys = 200
+	value := strings.Repeat("v", 2000)
+	for _, tt := range []struct {
+		name      string
+		changed   int    // how many of the oldest keys change
+		newValue  string // empty for a delete
+		endsEarly bool
+	}{
+		{"all deleted", keys, "", true},
+		{"all overwritten", keys, strings.ToUpper(value), false},
+		{"a quarter deleted", keys / 4, "", false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			cfg := collecting
+			cfg.Window = 8 << 10
+			w, p, x := newDirtyWorldAfter(t, 4*time.Second, cfg, func(w *world, p *node) {
+				for i := range keys {
+					w.mustWrite(p, "s", fmt.Sprint("big", i), value)
+				}
+			})
+			self := p.e.Self()
+			last := p.e.Vector().Version(self)
+
+			served := w.countSnapshots()
+			x.e.SetPeer(w.now, "p", engine.PeerAlive)
+			w.until(10*time.Second, "x is fetching", func() bool { return x.models["s"].byKey["big0"] != nil })
+			if *served != 1 {
+				t.Fatalf("x is fetching after %d snapshots, want 1", *served)
+			}
+			for i := range tt.changed {
+				w.mustWrite(p, "s", fmt.Sprint("big", i), tt.newValue)
+			}
+
+			oldValues := 0
+			count := w.intercept
+			w.intercept = func(m *message.Message, d *delivery) bool {
+				for _, b := range m.Batches {
+					for _, u := range b.Updates {
+						if b.Replica == self && u.Version <= last {
+							oldValues++
+						}
+					}
+				}
+				return count(m, d)
+			}
+			w.until(time.Minute, "x is clean", x.e.Clean)
+
+			if tt.endsEarly && oldValues > keys/5 {
+				t.Errorf("p sent %d deleted values, want at most %d", oldValues, keys/5)
+			}
+			if got := x.e.Vector().Version(self); !tt.endsEarly && (*served != 1 || got != last) {
+				t.Errorf("x is clean at version %d after %d snapshots, want %d after 1", got, *served, last)
+			}
+			w.converge(time.Minute)
+		})
+	}
 }
 
 // While a node receives a snapshot, it refuses open holes from other exchanges. If the server is
