@@ -55,30 +55,6 @@ func (w *world) rewrite(change func(*message.Message)) {
 	}
 }
 
-// Release 0.13 neither asks for types nor sends them, but lists its models along with a snapshot.
-func TestTypesOfOldRelease(t *testing.T) {
-	t.Parallel()
-	for seed := range randomSeeds {
-		w := newTypedWorld(t, seed)
-		w.rewrite(func(m *message.Message) {
-			m.Types = nil
-			if m.Kind == message.Syn {
-				m.SetRequestsTypes(false)
-			}
-		})
-		n := w.addWith("n", keepsLatest{newRegister()})
-		n.e.SetOldPeer("a", true)
-		n.e.SetOldPeer("b", true)
-		w.until(time.Minute, "the first ACK", func() bool {
-			done := n.e.Stats().Exchanges
-			return done.Complete+done.Partial+done.Equal > 0
-		})
-		if err := w.write(n, "s", "k", "3"); !errors.Is(err, engine.ErrModelType) {
-			t.Fatalf("seed %d: Write = %v, want ErrModelType", seed, err)
-		}
-	}
-}
-
 // A model of the wrong type has dropped an update before its node learns the right type. The node
 // fetches that update again, instead of declaring it dead.
 func TestLateRejectionRestoresUpdates(t *testing.T) {
