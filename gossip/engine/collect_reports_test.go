@@ -255,10 +255,9 @@ func TestHurriedRoundsFavorNeighborsThatLackReports(t *testing.T) {
 	}
 }
 
-// Release 0.13 cannot read short reports, and neither can its reader of a recorded stream.
-func TestWhoGetsShortReports(t *testing.T) {
+func TestPeersGetShortReports(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []string{"member", "member of 0.13", "stream peer"} {
+	for _, kind := range []string{"member", "stream peer"} {
 		w := newCollectingWorld(t, 3)
 		n := w.nodes[0]
 		w.mustWrite(n, "s", "k", "")
@@ -272,11 +271,10 @@ func TestWhoGetsShortReports(t *testing.T) {
 			n.e.SetPeer(w.now, "peer", engine.PeerAlive)
 		}
 		request := peer.e.Meet(w.now, n.name).Send[0].Message
-		request.FromOldRelease = kind == "member of 0.13"
 
 		ack := inject(t, w, n, request).Send[0].Message
-		if want := kind == "member"; len(ack.Reports) == 0 || ack.ShortReports != want {
-			t.Errorf("%s: got %d reports with ShortReports = %t, want some with %t", kind, len(ack.Reports), ack.ShortReports, want)
+		if len(ack.Reports) == 0 || !ack.ShortReports {
+			t.Errorf("%s: got %d reports with ShortReports = %t, want some with true", kind, len(ack.Reports), ack.ShortReports)
 		}
 	}
 }

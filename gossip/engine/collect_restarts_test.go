@@ -220,13 +220,11 @@ func TestLongListIsFetched(t *testing.T) {
 	for _, tt := range []struct {
 		name      string
 		has       message.Retirement
-		noCursor  bool // the node asks as release 0.13 does
 		maxListed int
 	}{
-		{"new node", message.Retirement{Node: "job"}, false, past + 100},
-		{"lacks the newest", pastRuns(0, past-100), false, past / 4},
-		{"lacks the oldest", pastRuns(1, past), false, 2*past + 100}, // a member also fetches the node's list
-		{"release 0.13", message.Retirement{Node: "job"}, true, 3 * past},
+		{"new node", message.Retirement{Node: "job"}, past + 100},
+		{"lacks the newest", pastRuns(0, past-100), past / 4},
+		{"lacks the oldest", pastRuns(1, past), 2*past + 100}, // a member also fetches the node's list
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			cfg := collecting
@@ -239,12 +237,6 @@ func TestLongListIsFetched(t *testing.T) {
 			w.tellRetirement(tt.has, n)
 			listed := 0
 			w.intercept = func(m *message.Message, d *delivery) bool {
-				isOwnFetch := m.Page != nil && (m.From.Node == n.name) == (m.Kind == message.Pull)
-				if tt.noCursor && isOwnFetch {
-					plain := *m
-					plain.RetiredSum = 0
-					d.bytes = w.codec.Encode(&plain)
-				}
 				for _, t := range m.Retired {
 					listed += len(t.Vanished)
 				}

@@ -55,6 +55,10 @@ const ProblemIncomplete ProblemKind = "incomplete"
 // they have the data of unrelated clusters. The node reports it, not the transport.
 const ProblemUnrelated ProblemKind = "unrelated"
 
+// ProblemRelease means that a member runs a release that is too old, so the node refuses its
+// messages. The node reports it, not the transport.
+const ProblemRelease ProblemKind = "release"
+
 // SeedFailure describes a failed attempt to join a cluster through a seed.
 type SeedFailure struct {
 	// Seed is the seed as it was configured, or "Config.Discover" for the results of that function.

@@ -54,8 +54,6 @@ func TestEveryFieldIsEncoded(t *testing.T) {
 	c := New("test")
 	seen := map[string]bool{}
 	for _, m := range append(samples(), absenceSample(testAbsence), reportsSample(true), &message.Message{
-		Kind: message.Syn, From: clock.Replica{Node: "a"}, FromOldRelease: true,
-	}, &message.Message{
 		Kind: message.Ack, From: clock.Replica{Node: "a"}, Types: []message.SpaceType{{Space: "s", Type: "map", Basis: message.TypeWritten}},
 	}) {
 		got, err := c.Decode(c.Encode(m))

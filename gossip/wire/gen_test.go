@@ -204,7 +204,6 @@ func (g gen) message(kind message.Kind) *message.Message {
 	m.Starting, m.Incomplete, m.Leaving = g.bool(), g.bool(), g.bool()
 	m.Clean, m.Stale = g.bool(), g.bool()
 	m.ShortReports = g.bool()
-	m.FromOldRelease = g.bool()
 	if g.bool() {
 		m.Stranded = 100*24*time.Hour + time.Millisecond
 	}

@@ -113,9 +113,7 @@ func (r *reader) fullReport(report *message.Report) {
 	report.View = r.hash("view of a report")
 	report.Outside = r.hash("outside hash of a report")
 	report.Waits = r.bool("waits flag of a report")
-	if !r.omits.seats {
-		report.Seats = r.uint("seats of a report")
-	}
+	report.Seats = r.uint("seats of a report")
 }
 
 // shortReport applies the differences of the next report to the previous one.

@@ -51,8 +51,8 @@ func newNonce(c *Config) (n nonce) {
 }
 
 // A nonce ends with three marks: patchMark, keyMark or certificateMark, and heartbeatMark. This
-// package reads only certificateMark. Release 0.13 reads them all, and without one it does not use
-// patches, TLS, or heartbeats.
+// package reads only certificateMark. Releases up to 0.13 need all three to form a link, over
+// which they can learn why they are refused.
 const (
 	patchMark       = "\x00hd1"
 	keyMark         = "\x00tls 1k"

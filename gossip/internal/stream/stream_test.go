@@ -50,7 +50,7 @@ func TestHello(t *testing.T) {
 	}
 }
 
-// Release 0.13 uses patches, TLS, and heartbeats only with a peer whose nonce has these marks.
+// An old release needs these marks in the nonce to form a link, and so to learn why it is refused.
 func TestNonceMarks(t *testing.T) {
 	const offset = 13
 	for want, cfg := range map[string]*Config{

@@ -155,13 +155,11 @@ const (
 	flagSettled   = 1 << 0
 	flagReturned  = 1 << 1
 	flagSuccessor = 1 << 2
-	// flagDefers is always set. Release 0.13 counts only on a process with this flag to yield to its
-	// successor.
-	flagDefers = 1 << 3
+	// Release 0.14 also sets 1 << 3, which no node reads.
 )
 
 func (s tenure) encode() []byte {
-	flags := byte(flagDefers)
+	var flags byte
 	if s.settled {
 		flags |= flagSettled
 	}

@@ -35,14 +35,6 @@ func TestTenure(t *testing.T) {
 	}
 }
 
-// Release 0.13 expects a process to yield to its successor only if its reply has the flag 8.
-func TestTenureHasFlagDefers(t *testing.T) {
-	reply := tenure{incarnation: make([]byte, meta.IncarnationSize)}.encode()
-	if flags := reply[meta.IncarnationSize]; flags != 8 {
-		t.Errorf("an empty tenure has the flags %d, want 8", flags)
-	}
-}
-
 // testTracker is a tenureTracker with a clock and peers that a test controls.
 type testTracker struct {
 	tenureTracker

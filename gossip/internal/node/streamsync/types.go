@@ -42,13 +42,13 @@ type typeSums struct {
 }
 
 // sumTypes returns this node's sums. core.Mu is held.
-func (s *session) sumTypes() *typeSums {
+func (s *session) sumTypes() typeSums {
 	sum := func(withEmpty bool) string {
 		types := maps.Collect(s.cfg.Core.Engine.SpaceTypes(withEmpty))
 		hash := sha256.Sum256(fmt.Appendf(nil, "%q", types)) // fmt sorts the keys
 		return hex.EncodeToString(hash[:8])
 	}
-	return &typeSums{Written: sum(false), All: sum(true)}
+	return typeSums{Written: sum(false), All: sum(true)}
 }
 
 // omitManyTypes returns the types in this end's header, and removes them from it if there are many.
@@ -66,8 +66,7 @@ func (s *session) omitManyTypes(mine *header) map[string]string {
 // don't name their type, so the values could not be separated after a merge. own is the result of
 // omitManyTypes.
 func (s *session) checkTypes(ctx context.Context, own map[string]string, mine, theirs *header) error {
-	isOld := theirs.TypeSums == nil
-	if isOld || mine.TypeSums.Written == theirs.TypeSums.Written || mine.TypeSums.All == theirs.TypeSums.All {
+	if mine.TypeSums.Written == theirs.TypeSums.Written || mine.TypeSums.All == theirs.TypeSums.All {
 		return nil
 	}
 

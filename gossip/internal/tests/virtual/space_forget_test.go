@@ -38,7 +38,7 @@ func TestUnusedSpacesDoNotCount(t *testing.T) {
 	})
 }
 
-// The files drop the names of forgotten spaces, so that release 0.13 can open them.
+// The files drop the names of forgotten spaces, which would take memory when they are loaded.
 func TestForgottenSpacesLeaveTheFiles(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartAlone(t, "a", fixture.Dir(t.TempDir()), neverSync)

@@ -169,7 +169,7 @@ func TestSyncEndsWhenSilent(t *testing.T) {
 func TestSyncEndsWhenOtherEndStopsReading(t *testing.T) {
 	for name, sent := range map[string]string{
 		"before its header": "",
-		"after its end":     framed(headerFrame, `{"cluster":"scuttlebutt","node":"x"}`, endFrame, ""),
+		"after its end":     framed(headerFrame, `{"cluster":"scuttlebutt","node":"x","release":14}`, endFrame, ""),
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -305,14 +305,14 @@ func TestSyncBadBytes(t *testing.T) {
 			{framed(headerFrame, "[]"), "header"},
 			{framed(headerFrame, `{"cluster":"other","node":"x"}`), `belongs to cluster "other"`},
 			{framed(headerFrame, `{"cluster":"scuttlebutt"}`), "name has an invalid length of 0 bytes"},
-			{framed(headerFrame, `{"cluster":"scuttlebutt","node":"x"}`, messageFrame, "junk"), "malformed"},
-			{framed(headerFrame, `{"cluster":"scuttlebutt","node":"x"}`, '?', ""), "kind '?'"},
+			{framed(headerFrame, `{"cluster":"scuttlebutt","node":"x","release":14}`, messageFrame, "junk"), "malformed"},
+			{framed(headerFrame, `{"cluster":"scuttlebutt","node":"x","release":14}`, '?', ""), "kind '?'"},
 		} {
 			if err := answer(tt.bytes); err == nil || !strings.Contains(err.Error(), tt.why) {
 				t.Errorf("%q: got %v, want %q", tt.bytes, err, tt.why)
 			}
 		}
-		if err := answer(framed(headerFrame, `{"cluster":"scuttlebutt","node":"a"}`)); !errors.Is(err, gossip.ErrNameTaken) {
+		if err := answer(framed(headerFrame, `{"cluster":"scuttlebutt","node":"a","release":14}`)); !errors.Is(err, gossip.ErrNameTaken) {
 			t.Errorf("Sync with another node named a = %v, want ErrNameTaken", err)
 		}
 		errs, _ := syncBoth(t.Context(), a, b, gossip.SyncConfig{})

@@ -47,8 +47,8 @@ func StartTime(incarnation []byte) time.Time {
 	return time.Unix(0, int64(binary.BigEndian.Uint64(incarnation)))
 }
 
-// formatMark tells release 0.13 that this node reads wire version 15. Without it, that release
-// sends a member no RPC or sketch until it has heard from it.
+// formatMark fills the byte in which releases up to 0.13 announce their newest message format.
+// Later releases expect the byte, but ignore its value.
 const formatMark = 11
 
 // Encode returns the part of a node's metadata that never changes. [Complete] adds the rest.

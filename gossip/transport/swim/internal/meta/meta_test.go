@@ -84,7 +84,4 @@ func TestRelease(t *testing.T) {
 			t.Errorf("%x: got release %q, want %q", tt.meta, got, tt.release)
 		}
 	}
-	if mark := Encode(incarnation)[IncarnationSize+1]; mark != 11 {
-		t.Errorf("the format mark is %d, but release 0.13 expects 11 for wire version 15", mark)
-	}
 }
