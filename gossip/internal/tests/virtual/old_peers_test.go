@@ -2,6 +2,7 @@ package virtual
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -188,6 +189,36 @@ func TestRefusedMemberLosesNothing(t *testing.T) {
 		fixture.Must(t, n.Synced(within(t, time.Minute)))
 		if got, _ := newKeys.Get("k"); got != "v" || releaseProblems(n.Node) != nil {
 			t.Errorf("after the upgrade, got %q and the problems %q, want v and none", got, releaseProblems(n.Node))
+		}
+	})
+}
+
+// seededByPeer is a transport whose only seed answers while it is a live member.
+type seededByPeer struct{ transport.Transport }
+
+func (seededByPeer) AwaitSeeds(ctx context.Context) <-chan struct{} { return ctx.Done() }
+
+func (s seededByPeer) CheckFounding() error {
+	members, _ := s.Members()
+	if slices.ContainsFunc(members, func(m transport.Member) bool { return !m.Self && m.Live() }) {
+		return nil
+	}
+	return errors.New("the seed does not answer")
+}
+
+// A new node founds no cluster when its refused seed leaves, as it does for its upgrade.
+func TestNoFoundingAfterRefusedSeedLeaves(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		network := memnet.New(memnet.Config{})
+		old := fixture.Start(t, network, "old", fixture.Dir(t.TempDir()), asOldRelease)
+		old.Set(t, "k", "v")
+		n := fixture.Start(t, network, "new", func(c *gossip.Config) { c.Transport = seededByPeer{c.Transport} })
+		time.Sleep(time.Minute)
+
+		fixture.Must(t, old.Leave(within(t, time.Minute)))
+		time.Sleep(time.Minute)
+		if n.Status().Synced {
+			t.Error("the node is synced without its seed's data")
 		}
 	})
 }
