@@ -511,15 +511,15 @@ func TestCatchUpInvalidRequests(t *testing.T) {
 	}
 }
 
-// A newcomer that is far behind gets all updates in its first exchange if the budget allows. A
-// smaller budget takes more exchanges.
+// A newcomer that is far behind gets all updates in its first exchange. Only without a window, as
+// in the paper, does a small budget take more exchanges.
 func TestCatchUpWithinBudget(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
-		budget    int
-		exchanges uint64
-	}{{10 << 20, 1}, {150 << 10, 3}} {
-		w := newWorld(t, 1, 1, engine.Config{Budget: tt.budget})
+		budget, window int
+		exchanges      uint64
+	}{{10 << 20, 0, 1}, {150 << 10, 0, 1}, {10 << 20, -1, 1}, {150 << 10, -1, 3}} {
+		w := newWorld(t, 1, 1, engine.Config{Budget: tt.budget, Window: tt.window})
 		const keys = 2000
 		w.skipChecks = true // O(updates) after each event is too slow
 		w.mustWriteDrafts(w.nodes[0], "s", drafts(keys, func(i int) model.Draft {
@@ -532,7 +532,7 @@ func TestCatchUpWithinBudget(t *testing.T) {
 			w.step()
 		}
 		if got := n.e.Stats().Exchanges.Started; got != tt.exchanges {
-			t.Errorf("budget %d: %d exchanges, want %d", tt.budget, got, tt.exchanges)
+			t.Errorf("budget %d, window %d: %d exchanges, want %d", tt.budget, tt.window, got, tt.exchanges)
 		}
 		if err := n.e.Check(); err != nil {
 			t.Error(err)

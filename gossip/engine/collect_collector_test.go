@@ -119,7 +119,7 @@ func TestJoiningNodeWaits(t *testing.T) {
 func TestNonCollectingMemberBlocksCollection(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, collecting)
-	w.cfg.Collect = false
+	w.cfg.Unsafe.Classic = true
 	w.add("without")
 	w.announce()
 	w.mustWrite(w.nodes[0], "s", "k", "")

@@ -116,7 +116,7 @@ func TestClosedHoleWhoseSuccessorWasLost(t *testing.T) {
 func TestHolderOfSuccessorDies(t *testing.T) {
 	t.Parallel()
 	run := func(classic bool) (equal bool, ax, xx string) {
-		w := newWorld(t, 1, 3, engine.Config{Budget: 1, Unsafe: engine.Unsafe{Classic: classic}})
+		w := newWorld(t, 1, 3, engine.Config{Budget: 1, Unsafe: engine.Unsafe{NoHorizon: classic}})
 		w.skipChecks = classic
 		a, b, x := w.nodes[0], w.nodes[1], w.nodes[2]
 		w.mustWrite(a, "s", "k", "first")

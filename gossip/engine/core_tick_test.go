@@ -124,18 +124,19 @@ func TestHurry(t *testing.T) {
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
 	w.run(20 * time.Second) // alone: rounds are rare
-	n.e.SetPeer(w.now, "p", engine.PeerFailed)
-	next := n.e.Next()
-	w.now = next.Add(-time.Millisecond)
-	if out := n.e.Tick(w.now); len(out.Send) > 0 || n.e.Next() != next {
-		t.Errorf("an early Tick sent %v and left Next = %v, want no messages and %v", out.Send, n.e.Next(), next)
-	}
-	w.now = next.Add(-time.Second)
+	w.now = n.e.Next().Add(-time.Second)
 	n.e.Hurry(w.now)
 	if got := n.e.Next(); got != w.now {
 		t.Errorf("after Hurry the next round is in %v, want now", got.Sub(w.now))
 	}
-	if out := n.e.Tick(w.now); len(out.Send) != 1 || out.Send[0].Message.Kind != message.Syn {
-		t.Errorf("then Tick sent %v, want a SYN", out.Send)
+	n.e.Tick(w.now)
+
+	n.e.SetPeer(w.now, "p", engine.PeerFailed)
+	next := n.e.Next()
+	if out := n.e.Tick(next.Add(-time.Millisecond)); len(out.Send) > 0 || n.e.Next() != next {
+		t.Errorf("an early Tick sent %v and left Next = %v, want no messages and %v", out.Send, n.e.Next(), next)
+	}
+	if out := n.e.Tick(next); len(out.Send) != 1 || out.Send[0].Message.Kind != message.Syn {
+		t.Errorf("the Tick that was due sent %v, want a SYN", out.Send)
 	}
 }

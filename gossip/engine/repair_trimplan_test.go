@@ -15,7 +15,7 @@ func newRelayWorld(t *testing.T, attached ...string) *world {
 	t.Parallel()
 	seed := rand.Int63()
 	t.Logf("seed %d", seed)
-	w := newWorld(t, seed, 0, engine.Config{Collect: true})
+	w := newWorld(t, seed, 0, engine.Config{})
 	w.skipChecks = true
 	for i := range 12 {
 		w.spaces = nil

@@ -37,7 +37,7 @@ func TestFutureWritesSurviveAtReplicaLimit(t *testing.T) {
 // has no room. Otherwise two such nodes would stay dirty forever.
 func TestSurveyAtReplicaLimit(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: 3, Collect: true})
+	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: 3})
 	w.cfg.MaxReplicas = 0
 	n, peer := w.nodes[0], w.add("peer2")
 	w.announce()

@@ -78,7 +78,7 @@ func TestSplitExpiry(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld(t, 1, 1, engine.Config{SplitExpiry: true})
+			w := newWorld(t, 1, 1, engine.Config{})
 			e, m := w.nodes[0].e, new(model.Map[string])
 			if err := errors.Join(m.Bind(noHost{}), e.Attach("m", m)); err != nil {
 				t.Fatal(err)

@@ -266,9 +266,9 @@ func TestManyExpireTogether(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.now = w.now.Add(2 * time.Second)
-	for calls := 1; n.status().Expired < many; calls++ {
+	for calls := 1; n.e.Stats().Expired < many; calls++ {
 		if n.e.Next().After(w.now) {
-			t.Fatalf("%d of %d updates have expired, but no Tick is due", n.status().Expired, many)
+			t.Fatalf("%d of %d updates have expired, but no Tick is due", n.e.Stats().Expired, many)
 		}
 		if out := n.e.Tick(w.now); len(out.Changed) == 0 || len(out.Changed) > many/2 {
 			t.Fatalf("Tick %d expired %d updates, want 1 to %d", calls, len(out.Changed), many/2)
@@ -284,7 +284,7 @@ func TestManyExpireTogether(t *testing.T) {
 func TestExpiredArrivalWaitsForBacklog(t *testing.T) {
 	t.Parallel()
 	const many = 3000
-	w := newWorld(t, 1, 1, engine.Config{SplitExpiry: true})
+	w := newWorld(t, 1, 1, engine.Config{})
 	n, now := w.nodes[0], clock.TimestampOf(w.now)
 	var all []*model.Update
 	for v := range clock.Version(many + 1) {

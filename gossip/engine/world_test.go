@@ -886,7 +886,7 @@ func (o *oracle) add(u *model.Update) {
 // recordUpdate adds u to the updates that were written, and resets the oracles that already covered
 // its dot.
 func (w *world) recordUpdate(u *model.Update) {
-	w.written[u.Dot] = u
+	w.written[u.Dot] = u.Clone() // u may be lent, or a test may damage it
 	for _, n := range w.nodes {
 		if n.oracle.vector.Covers(u.Dot) {
 			n.oracle = oracle{}

@@ -17,7 +17,7 @@ func newCollectingCluster(t *testing.T, seed int64) mapCluster {
 		Seed: seed, Nodes: 3, Check: sim.Off, Detect: 500 * time.Millisecond, Disk: &sim.Disk{Lag: 1},
 		Engine: engine.Config{
 			Interval: 200 * time.Millisecond, ReportInterval: 200 * time.Millisecond,
-			RemoveAfter: time.Second, ExcludeAfter: time.Second, Collect: true,
+			RemoveAfter: time.Second, ExcludeAfter: time.Second,
 		},
 		Models: func() map[string]model.Model {
 			return map[string]model.Model{

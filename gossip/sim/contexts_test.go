@@ -19,7 +19,6 @@ import (
 func withPastWriters(of map[string]workload) scenario {
 	return func(seed int64, trace io.Writer) (*swarm, error) {
 		s, err := newModelSwarm(seed, 3+int(seed%3), of, trace, func(cfg *sim.Config) {
-			cfg.Engine.Collect = true
 			cfg.Engine.RemoveAfter = time.Second
 			cfg.Engine.ReportInterval = 200 * time.Millisecond
 			cfg.Detect = 500 * time.Millisecond

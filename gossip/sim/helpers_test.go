@@ -43,7 +43,7 @@ func remove(t *testing.T, s *sim.Sim, n *sim.Node, key string) {
 
 // get returns a node's value for a key, or "nothing" if it retains no update of the key.
 func get(n *sim.Node, key string) string {
-	if u := n.Model("s").(*sim.Register).Get(key); u != nil {
+	if u := n.Model("s").(register).Get(key); u != nil {
 		return string(u.Value)
 	}
 	return "nothing"
@@ -66,7 +66,7 @@ func admitted(n *sim.Node) func() bool {
 func collectingCluster(t *testing.T, nodes int) *sim.Sim {
 	return start(t, sim.Config{
 		Nodes: nodes, Link: sim.Link{Delay: sim.Uniform(time.Millisecond, 20*time.Millisecond)},
-		Engine: engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 20 * time.Second},
+		Engine: engine.Config{ReportInterval: time.Second, RemoveAfter: 20 * time.Second},
 	})
 }
 
@@ -107,4 +107,20 @@ func emptyReserves(s *sim.Sim) error {
 		}
 	}
 	return s.Until(time.Minute, "the reserves are empty", func() bool { return tombstones(s.Nodes()) == 0 })
+}
+
+// A register is a sim.Register, or a model that embeds one.
+type register interface {
+	model.Model
+	Get(key string) *model.Update
+	Len() int
+}
+
+// newRegister returns a register whose updates are packed, like those of a model.Map, or else one
+// that gets ordinary updates, like a custom model.
+func newRegister(packs bool) register {
+	if packs {
+		return sim.NewRegister()
+	}
+	return struct{ *sim.Register }{sim.NewRegister()}
 }

@@ -46,7 +46,7 @@ func findPartialWrite(s *sim.Sim) error {
 		if !n.Up() {
 			continue
 		}
-		m := n.Model("s").(*sim.Register)
+		m := n.Model("s").(register)
 		value := func(key []byte) string {
 			if u := m.Get(string(key)); u != nil {
 				return strconv.Quote(string(u.Value))
@@ -68,7 +68,7 @@ func findPartialWrite(s *sim.Sim) error {
 // crash. It checks all nodes after each event.
 func runAccounts(seed int64, unsafe engine.Unsafe) error {
 	cfg := sim.Config{
-		Seed: seed, Nodes: 4, Engine: engine.Config{Interval: 300 * time.Millisecond, Budget: 200 + int(seed%5)*150, Collect: seed%2 == 0, Unsafe: unsafe},
+		Seed: seed, Nodes: 4, Engine: engine.Config{Interval: 300 * time.Millisecond, Budget: 200 + int(seed%5)*150, Unsafe: unsafe},
 		Link: sim.Link{Delay: sim.Uniform(0, 50*time.Millisecond), Loss: 0.1},
 	}
 	if seed%3 > 0 {
@@ -171,7 +171,7 @@ func TestLiveDigestClosesHoles(t *testing.T) {
 // Corruption on one node is detected at the next exchange with equal vectors. A flipped bit, or a
 // value that a model has lost, is repaired. Once anything has been collected, an update that
 // silently disappears or appears cannot be distinguished from a delete, so all nodes drop it.
-// Without collection, all nodes get it.
+// In a cluster without deletes, all nodes get it.
 func TestCorruptionIsRepaired(t *testing.T) {
 	t.Parallel()
 	for name, how := range map[string]engine.Corruption{"drop": engine.CorruptDrop, "flip": engine.CorruptFlip, "add": engine.CorruptAdd, "model": engine.CorruptModel} {
@@ -188,13 +188,17 @@ func testCorruption(t *testing.T, seed int64, how engine.Corruption) {
 	rng := rand.New(rand.NewSource(seed))
 	s := start(t, sim.Config{ // checking is off, because a corrupted node violates the invariants
 		Seed: seed, Nodes: 5, Check: sim.Off, Link: sim.Link{Delay: sim.Uniform(0, 20*time.Millisecond), Loss: 0.1},
-		Engine: engine.Config{Collect: seed%2 == 0, ReportInterval: time.Second}, Pack: seed >= 4,
+		Engine: engine.Config{ReportInterval: time.Second},
+		Models: func() map[string]model.Model { return map[string]model.Model{"s": newRegister(seed >= 4)} },
 	})
 	for i := range 200 {
 		put(t, s, s.Nodes()[i%5], fmt.Sprint("k", i%150), fmt.Sprint("value ", i))
 	}
-	for i := range 20 {
-		remove(t, s, s.Nodes()[i%5], fmt.Sprint("k", i))
+	hasDeletes := seed%2 == 0
+	if hasDeletes {
+		for i := range 20 {
+			remove(t, s, s.Nodes()[i%5], fmt.Sprint("k", i))
+		}
 	}
 	converge(t, s, time.Minute)
 	run(t, s, 10*time.Second)
@@ -204,7 +208,7 @@ func testCorruption(t *testing.T, seed int64, how engine.Corruption) {
 	if !ok {
 		t.Fatalf("seed %d: Corrupt found no update to corrupt", seed)
 	}
-	dropped := seed%2 == 0 && (how == engine.CorruptDrop || how == engine.CorruptAdd)
+	dropped := hasDeletes && (how == engine.CorruptDrop || how == engine.CorruptAdd)
 	if how == engine.CorruptDrop && dropped || how == engine.CorruptAdd && !dropped {
 		want = values(victim)
 	}

@@ -85,7 +85,7 @@ func clustersConfig(seed int64, sizes []int) sim.Config {
 	cfg := sim.Config{
 		Seed: seed, Nodes: n, Knows: func(at, peer string) bool { return cluster[at] == cluster[peer] },
 		Link:   sim.Link{Delay: sim.Uniform(0, 20*time.Millisecond), Loss: float64(seed%3) / 20},
-		Engine: engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 30 * time.Second, Window: int(seed%2) << 20},
+		Engine: engine.Config{ReportInterval: time.Second, RemoveAfter: 30 * time.Second, Window: int(seed%2) << 20},
 	}
 	if seed%5 > 1 { // use sketches, as large clusters do; some are too short at first
 		cfg.Engine.Sketches = engine.Sketches{From: 1, Cells: [...]int{1, 4, 16}[seed%5-2]}

@@ -214,7 +214,7 @@ func TestZonesWithZonelessNodes(t *testing.T) {
 func TestZonesWithoutLinks(t *testing.T) {
 	t.Parallel()
 	s := start(t, sim.Config{
-		Seed: 1, Nodes: 12, Engine: engine.Config{Collect: true, ReportInterval: time.Second}, CrossZone: sim.Constant(crossDelay),
+		Seed: 1, Nodes: 12, Engine: engine.Config{ReportInterval: time.Second}, CrossZone: sim.Constant(crossDelay),
 		ZoneOf: func(node string) string { return fmt.Sprint(node[len(node)-1] % 3) },
 	})
 	run(t, s, 10*time.Second)

@@ -137,7 +137,7 @@ func breaksRule(err error) bool { return errors.Is(err, errWrong) || errors.Is(e
 func TestStrictSwarmFindsDefects(t *testing.T) {
 	const maxSeeds = 100
 	for name, defect := range map[string]engine.Unsafe{
-		"no horizon":                      {Classic: true},
+		"no horizon":                      {NoHorizon: true},
 		"collection after a grace period": {Grace: time.Second},
 		"no accounted vector":             {Unaccounted: true},
 	} {
