@@ -2,10 +2,15 @@ package sim
 
 import (
 	"errors"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
+
+// expiryStep is the time between the calls of a split expiry. A real node releases its lock between
+// them, so other events must be able to happen there.
+const expiryStep = 5 * time.Millisecond
 
 // stepAfterExpiry passes a message to a node's engine. As in a real node, a message that has to
 // wait for updates to expire is tried again.
