@@ -1,5 +1,7 @@
 //go:build (long || race) && unix
 
+// CI runs these tests only with the race detector.
+
 package main
 
 import (

@@ -11,5 +11,5 @@
 //
 // This command runs more scenarios, with up to 40 nodes, and prints the result of each:
 //
-//	go test ./gossip/internal/tests/overload -run TestRandomBacklogs -full -first 100 -seeds 50 -v
+//	go test -tags long ./gossip/internal/tests/overload -run TestRandomBacklogs -full -first 100 -seeds 50 -v
 package overload

@@ -24,7 +24,7 @@ func TestRandomBacklogs(t *testing.T) {
 			t.Logf("%+v", s)
 			t.Cleanup(func() {
 				if t.Failed() {
-					t.Logf("replay: go test ./gossip/internal/tests/overload -run TestRandomBacklogs -full=%t -first %d -seeds 1",
+					t.Logf("replay: go test -tags long ./gossip/internal/tests/overload -run TestRandomBacklogs -full=%t -first %d -seeds 1",
 						fixture.Size(false, true), seed)
 				}
 			})

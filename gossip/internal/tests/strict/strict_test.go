@@ -101,7 +101,7 @@ func sweep(t *testing.T, p profile, done func(*testing.T, *cluster)) {
 			}
 			done(t, c)
 			if t.Failed() {
-				t.Logf("replay: go test ./gossip/internal/tests/strict -run '%s$/^%s-' -first %d -seeds 1", test, p.name, seed)
+				t.Logf("replay: go test -tags long ./gossip/internal/tests/strict -run '%s$/^%s-' -first %d -seeds 1", test, p.name, seed)
 			}
 		})
 	}

@@ -13,12 +13,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sealed"
 )
 
-const (
-	// pastRemoval is long enough for the members to stop waiting for a failed one, and to collect.
-	pastRemoval = defaultRemoveAfter + 3*time.Minute
-
-	maxAbsence = 30 * 24 * time.Hour
-)
+const maxAbsence = 30 * 24 * time.Hour
 
 // ownDirs gives each name a directory.
 func ownDirs(t *testing.T) fixture.Option {

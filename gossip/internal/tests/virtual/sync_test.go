@@ -110,14 +110,6 @@ func startOneWay(t *testing.T, from, to *fixture.Node) (end func()) {
 	}
 }
 
-// tombstones returns the total number of tombstones on the nodes.
-func tombstones(all ...*fixture.Node) (n int) {
-	for _, p := range all {
-		n += p.Status().Spaces[0].Tombstones
-	}
-	return n
-}
-
 // Two nodes with no network in common exchange their data over a pipe.
 func TestSync(t *testing.T) {
 	for _, how := range []fixture.Option{func(*gossip.Config) {}, func(c *gossip.Config) { c.RoundsOnly = true }, func(c *gossip.Config) { c.Flow = gossip.FlowAIMD }} {

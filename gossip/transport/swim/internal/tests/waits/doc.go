@@ -11,5 +11,5 @@
 //
 // This command runs more scenarios, and prints the longest time of each wait:
 //
-//	go test ./gossip/transport/swim/internal/tests/waits -first 100 -seeds 50 -v
+//	go test -tags long ./gossip/transport/swim/internal/tests/waits -first 100 -seeds 50 -v
 package waits
