@@ -1,3 +1,5 @@
+//go:build long || race
+
 package sealed_test
 
 import (

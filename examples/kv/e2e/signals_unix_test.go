@@ -1,4 +1,4 @@
-//go:build unix
+//go:build (long || race) && unix
 
 package e2e
 
