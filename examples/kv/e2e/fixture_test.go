@@ -1,7 +1,7 @@
 // Package e2e tests kv by running daemons as child processes.
 //
 // The slower tests need the build tag long, and most of those also run under the race detector. The
-// tests of scale and latency need the tag soak.
+// tests of scale and latency need the tags long and soak.
 package e2e
 
 import (

@@ -1,4 +1,4 @@
-//go:build soak && unix
+//go:build soak && long && unix
 
 package e2e
 

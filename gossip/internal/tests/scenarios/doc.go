@@ -36,5 +36,5 @@
 // The tests measure what a stream client costs three servers. This command prints the figures in
 // bench/RESULTS.md, which describes the method:
 //
-//	go test -v -tags soak -run Measure ./gossip/internal/tests/scenarios
+//	go test -v -tags long,soak -run Measure ./gossip/internal/tests/scenarios
 package scenarios
