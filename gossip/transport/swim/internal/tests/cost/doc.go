@@ -7,12 +7,4 @@
 // for the same time. This command prints the figures of a large cluster:
 //
 //	go test -tags long ./gossip/transport/swim/internal/tests/cost -v -nodes 100
-//
-// To measure release 0.13, copy the package into its tree:
-//
-//	old=$(mktemp -d) pkg=gossip/transport/swim/internal/tests/cost
-//	git archive 728828c9 | tar -x -C $old
-//	cp -r $pkg $old/$pkg
-//	sed -i.bak s,gossip/internal/testenv,gossip/transport/internal/testenv, $old/$pkg/*.go
-//	go test -C $old -tags long ./$pkg -v -nodes 100
 package cost
