@@ -17,7 +17,7 @@ func TestMemberLive(t *testing.T) {
 	for state, want := range map[transport.State]bool{
 		transport.Alive: true, transport.Suspect: true, transport.Failed: false, transport.Left: false, transport.Left + 1: false,
 	} {
-		m := Member{Member: transport.Member{State: state}, Draining: true}
+		m := Member{State: state, Draining: true}
 		if got := m.Live(); got != want {
 			t.Errorf("Live() of a draining member in state %v = %t, want %t", state, got, want)
 		}

@@ -16,7 +16,7 @@ var replicaA = clock.Replica{Node: "a", Epoch: 1}
 
 // eventAt returns the event that replicaA appends with a version.
 func eventAt(v int) *Update {
-	return &Update{Dot: clock.Dot{Replica: replicaA, Version: clock.Version(v)}, Time: clock.Timestamp(v), Key: eventKey(1, uint64(v))}
+	return &Update{Replica: replicaA, Version: clock.Version(v), Time: clock.Timestamp(v), Key: eventKey(1, uint64(v))}
 }
 
 // A stalled watch holds only events that are still in the log.

@@ -68,7 +68,7 @@ func TestWatchTimeline(t *testing.T) {
 			var m model.Map[string]
 			h := testhost.Attach(&m)
 			write := func(steps string) {
-				for _, s := range strings.Fields(steps) {
+				for s := range strings.FieldsSeq(steps) {
 					if key, value, ok := strings.Cut(s, "="); ok {
 						_ = m.Set(t.Context(), key, value)
 					} else {

@@ -115,11 +115,12 @@ func (b *board) frame(now time.Time, cols, lines int) []string {
 		bold + fmt.Sprintf("%-*s  %-*s  %-16s  up", maxNameWidth, "node", maxNameWidth, "role", "load"),
 	}
 	all = append(append(all, table...), "")
-	best := "least busy:"
+	var best strings.Builder
+	best.WriteString("least busy:")
 	for _, role := range order {
-		best += fmt.Sprintf("  %s %s", sanitize(role), sanitize(leastBusy[role].name))
+		fmt.Fprintf(&best, "  %s %s", sanitize(role), sanitize(leastBusy[role].name))
 	}
-	all = append(all, best, "")
+	all = append(all, best.String(), "")
 	for _, e := range events {
 		all = append(all, e.String())
 	}

@@ -267,7 +267,7 @@ func skewedStaleness(t *testing.T, skew time.Duration, part float64) (wrong, oth
 					at = at.Add(skew)
 				}
 				b.Updates = append(b.Updates, &model.Update{
-					Dot: clock.Dot{Replica: id(r), Version: b.From + clock.Version(i) + 1}, Time: clock.TimestampOf(at),
+					Replica: id(r), Version: b.From + clock.Version(i) + 1, Time: clock.TimestampOf(at),
 					Space: "s", Key: fmt.Appendf(nil, "%d-%d-%d", r, s, i), Value: make([]byte, 64),
 				})
 			}

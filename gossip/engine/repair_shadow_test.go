@@ -25,14 +25,14 @@ func shadowHistory() (deleted, tombstone, replacement *model.Update) {
 	after := func(u *model.Update) clock.Vector { return clock.NewVector([]clock.Entry{clock.Entry(u.Dot)}) }
 	at := clock.TimestampOf(startTime)
 	deleted = &model.Update{
-		Dot: clock.Dot{Replica: writer, Version: 1}, Time: at + 1, Space: "r", Key: []byte("k"), Value: []byte("deleted"),
+		Replica: writer, Version: 1, Time: at + 1, Space: "r", Key: []byte("k"), Value: []byte("deleted"),
 	}
 	tombstone = &model.Update{
-		Dot: clock.Dot{Replica: shadowDeleter, Version: 1}, Time: at + 2, Space: "r", Key: []byte("k"), Kind: model.Tombstone,
+		Replica: shadowDeleter, Version: 1, Time: at + 2, Space: "r", Key: []byte("k"), Kind: model.Tombstone,
 		Context: after(deleted),
 	}
 	replacement = &model.Update{
-		Dot: clock.Dot{Replica: shadowDeleter, Version: 2}, Time: at + 3, Space: "r", Key: []byte("k"), Value: []byte("new"),
+		Replica: shadowDeleter, Version: 2, Time: at + 3, Space: "r", Key: []byte("k"), Value: []byte("new"),
 		Context: after(tombstone),
 	}
 	return deleted, tombstone, replacement

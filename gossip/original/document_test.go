@@ -76,7 +76,7 @@ func TestCopiesAreRetained(t *testing.T) {
 	live := watcher{doc: &m.document}
 	for i, node := range []string{"c", "a", "b"} {
 		u := &model.Update{
-			Dot:   clock.Dot{Replica: clock.Replica{Node: node, Epoch: 1}, Version: 1},
+			Replica: clock.Replica{Node: node, Epoch: 1}, Version: 1,
 			Value: []byte(`[["hello"],1,"X"]`),
 		}
 		if got := m.Apply(u); got.Redundant || len(got.Superseded) > 0 {

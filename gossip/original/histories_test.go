@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"iter"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"reflect"
@@ -214,10 +215,7 @@ var mapKind = kind[*original.Map[any]]{
 		}
 	},
 	state: func(m *original.Map[any]) any {
-		all := map[string]any{}
-		for key, v := range m.All() {
-			all[key] = v
-		}
+		all := maps.Collect(m.All())
 		return all
 	},
 	change: change,
@@ -278,9 +276,7 @@ var docKind = kind[*original.Doc]{
 		all := map[string]any{}
 		for name, row := range m.All() {
 			shown := map[string]any{"id": name}
-			for column, v := range row {
-				shown[column] = v
-			}
+			maps.Copy(shown, row)
 			all[name] = shown
 		}
 		return all

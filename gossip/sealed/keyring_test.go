@@ -89,7 +89,7 @@ func TestKeyringPrintsOnlyIDs(t *testing.T) {
 		var out bytes.Buffer
 		slog.New(slog.NewJSONHandler(&out, nil)).Info("", "v", v)
 		slog.New(slog.NewTextHandler(&out, nil)).Info("", "v", v)
-		for _, verb := range strings.Fields("%v %+v %#v %s %q %x %d") {
+		for verb := range strings.FieldsSeq("%v %+v %#v %s %q %x %d") {
 			fmt.Fprintf(&out, verb+"\n", v)
 		}
 		for _, secret := range [][]byte{oldKey, extract(oldKey)} {

@@ -25,10 +25,10 @@ type Change[V any] struct {
 func (m *Map[V]) Watch(ctx context.Context, cfg model.WatchConfig) iter.Seq2[Change[V], error] {
 	return func(yield func(Change[V], error) bool) {
 		for box := range m.boxes.Watch(ctx, cfg) {
-			c := Change[V]{MapChange: model.MapChange[V]{
+			c := Change[V]{
 				Key: box.Key, Deleted: box.Deleted, Existed: box.Existed,
 				Replica: box.Replica, Time: box.Time, More: box.More, StateEnd: box.StateEnd,
-			}}
+			}
 			keys := m.keys.current()
 			if c.Existed {
 				c.Old, c.OldErr = m.read(keys, c.Key, box.Old)

@@ -24,7 +24,7 @@ func bulk(n, size int, next func(clock.Timestamp) clock.Timestamp) *message.Mess
 	for i := range n {
 		t = next(t)
 		b.Updates = append(b.Updates, &model.Update{
-			Dot:   clock.Dot{Replica: r, Version: b.From + clock.Version(i) + 1},
+			Replica: r, Version: b.From + clock.Version(i) + 1,
 			Time:  t,
 			Space: "settings",
 			Key:   fmt.Appendf(nil, "key-%016d", i),
@@ -105,10 +105,9 @@ func BenchmarkSizer(b *testing.B) {
 func BenchmarkDigest(b *testing.B) {
 	c, m := New("bench"), &message.Message{Kind: message.Syn, Digest: message.Digest{Full: true}}
 	for i := range 1000 {
-		m.Digest.Entries = append(m.Digest.Entries, message.DigestEntry{Entry: clock.Entry{
+		m.Digest.Entries = append(m.Digest.Entries, message.DigestEntry{
 			Replica: clock.Replica{Node: fmt.Sprintf("node-%04d", i), Epoch: uint64(start >> logicalBits)},
-			Version: clock.Version(1000 * i),
-		}})
+			Version: clock.Version(1000 * i)})
 	}
 	buf := c.Encode(m)
 	b.Run("encode", func(b *testing.B) {

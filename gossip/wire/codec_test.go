@@ -161,10 +161,10 @@ func TestEmptyIsNil(t *testing.T) {
 	c := New("")
 	m := &message.Message{Kind: message.Push, Digest: message.Digest{Full: true, Entries: []message.DigestEntry{}},
 		Exceptions: []clock.Entry{}, Hashes: []message.SpaceHash{}, Reports: []message.Report{}, Retired: []message.Retirement{},
-		Batches: []message.Batch{{Through: 1, Updates: []*model.Update{{Dot: clock.Dot{Version: 1}, Key: []byte{}, Deps: clock.NewDots([]clock.Dot{})}}}},
+		Batches: []message.Batch{{Through: 1, Updates: []*model.Update{{Version: 1, Key: []byte{}, Deps: clock.NewDots([]clock.Dot{})}}}},
 	}
 	want := &message.Message{Kind: message.Push, Digest: message.Digest{Full: true},
-		Batches: []message.Batch{{Through: 1, Updates: []*model.Update{{Dot: clock.Dot{Version: 1}}}}},
+		Batches: []message.Batch{{Through: 1, Updates: []*model.Update{{Version: 1}}}},
 	}
 	got, err := c.Decode(c.Encode(m))
 	if err != nil || !reflect.DeepEqual(got, want) {
@@ -210,7 +210,7 @@ func TestVersionAndCluster(t *testing.T) {
 func TestEncodePanics(t *testing.T) {
 	t.Parallel()
 	up := func(node string, v clock.Version) *model.Update {
-		return &model.Update{Dot: clock.Dot{Replica: clock.Replica{Node: node}, Version: v}}
+		return &model.Update{Replica: clock.Replica{Node: node}, Version: v}
 	}
 	for name, b := range map[string]message.Batch{
 		"span":          {Through: message.MaxSpan + 1},
@@ -271,7 +271,7 @@ func TestDecoderCopiesCatchUpUpdates(t *testing.T) {
 	message := func(word string) []byte {
 		b := message.Batch{Replica: r, Through: 100}
 		for v := range b.Through {
-			b.Updates = append(b.Updates, &model.Update{Dot: clock.Dot{Replica: r, Version: v + 1}, Space: "s", Key: fmt.Append(nil, "key ", v), Value: []byte(word)})
+			b.Updates = append(b.Updates, &model.Update{Replica: r, Version: v + 1, Space: "s", Key: fmt.Append(nil, "key ", v), Value: []byte(word)})
 		}
 		return c.Encode(&message.Message{Kind: message.Push, CatchUp: true, From: r, Batches: []message.Batch{b}})
 	}

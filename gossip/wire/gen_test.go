@@ -143,7 +143,7 @@ func (g gen) digest() message.Digest {
 		d.Part = uint16(g.number()) % max(d.Parts, 1)
 	}
 	for r, v := range g.vector(20).All() {
-		e := message.DigestEntry{Entry: clock.Entry{Replica: r, Version: v}, Held: g.bool()}
+		e := message.DigestEntry{Replica: r, Version: v, Held: g.bool()}
 		d.Entries = append(d.Entries, e)
 	}
 	if g.bool() {

@@ -16,7 +16,7 @@ import (
 func withKeys(keys ...[]byte) *message.Message {
 	b := message.Batch{Through: clock.Version(len(keys))}
 	for i, key := range keys {
-		b.Updates = append(b.Updates, &model.Update{Dot: clock.Dot{Version: clock.Version(i + 1)}, Key: key})
+		b.Updates = append(b.Updates, &model.Update{Version: clock.Version(i + 1), Key: key})
 	}
 	return &message.Message{Kind: message.Push, Batches: []message.Batch{b}}
 }
@@ -82,7 +82,7 @@ func TestInvalidPrefixes(t *testing.T) {
 		w := writer{b: b[:len(b)-1]} // without the empty array of batches
 		all := w.begin(1)
 		l := w.batchHeader(&message.Batch{Through: clock.Version(n + 1)}, n+1)
-		w.update(&model.Update{Dot: clock.Dot{Version: 1}, Key: make([]byte, size)})
+		w.update(&model.Update{Version: 1, Key: make([]byte, size)})
 		for range n {
 			w.uint(0)
 			key := w.begin(2)

@@ -65,7 +65,7 @@ func TestInvalidMessages(t *testing.T) {
 	c := New("test")
 	long := strings.Repeat("x", message.MaxName+1)
 	update := func(r clock.Replica, v clock.Version) *model.Update {
-		return &model.Update{Dot: clock.Dot{Replica: r, Version: v}}
+		return &model.Update{Replica: r, Version: v}
 	}
 	for name, corrupt := range map[string]func(m *message.Message){
 		"kind 0":          func(m *message.Message) { m.Kind = 0 },

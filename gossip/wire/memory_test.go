@@ -120,7 +120,7 @@ func pushWithField(field int, f func(w *writer)) []byte {
 func bareUpdates(w *writer, n int) {
 	b := message.Batch{Replica: clock.Replica{Node: "b"}, Through: clock.Version(n)}
 	for v := range b.Through {
-		b.Updates = append(b.Updates, &model.Update{Dot: clock.Dot{Replica: b.Replica, Version: v + 1}})
+		b.Updates = append(b.Updates, &model.Update{Replica: b.Replica, Version: v + 1})
 	}
 	l := w.begin(1)
 	w.batch(&b)
@@ -190,7 +190,7 @@ func fillers() map[string]func(m *message.Message, n int) {
 	batch := func(n int, change func(i int, u *model.Update)) []message.Batch {
 		b := message.Batch{Replica: replica(0), Through: clock.Version(n)}
 		for i := range n {
-			u := &model.Update{Dot: clock.Dot{Replica: b.Replica, Version: clock.Version(i + 1)}, Time: start}
+			u := &model.Update{Replica: b.Replica, Version: clock.Version(i + 1), Time: start}
 			change(i, u)
 			b.Updates = append(b.Updates, u)
 		}
@@ -210,7 +210,7 @@ func fillers() map[string]func(m *message.Message, n int) {
 		},
 		"replicas of a digest": func(m *message.Message, n int) {
 			for i := range n {
-				m.Digest.Entries = append(m.Digest.Entries, message.DigestEntry{Entry: clock.Entry{Replica: replica(i), Version: 1}})
+				m.Digest.Entries = append(m.Digest.Entries, message.DigestEntry{Replica: replica(i), Version: 1})
 			}
 		},
 		"batches": func(m *message.Message, n int) {

@@ -115,7 +115,7 @@ func (o options) updateSize() int {
 	var updates []*model.Update
 	for i := range 2 {
 		updates = append(updates, &model.Update{
-			Dot:  clock.Dot{Replica: r, Version: clock.Version(i + 1)},
+			Replica: r, Version: clock.Version(i + 1),
 			Time: clock.TimestampOf(time.Unix(1, 0).Add(time.Duration(i) * o.interval)), Space: space,
 			Key: []byte(keyOf(0, 1000)), Value: make([]byte, o.value),
 		})

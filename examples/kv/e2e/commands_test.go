@@ -55,8 +55,8 @@ func TestMembersAndStatus(t *testing.T) {
 		t.Errorf("members: %q, want %q", lines, want)
 	}
 	want := []debug.MemberDetails{
-		{Member: debug.Member{Name: "a", Addr: a.gossip, State: "alive"}, Release: gossip.Release},
-		{Member: debug.Member{Name: "longer", Addr: b.gossip, State: "alive", Self: true}, Release: gossip.Release},
+		{Name: "a", Addr: a.gossip, State: "alive", Release: gossip.Release},
+		{Name: "longer", Addr: b.gossip, State: "alive", Self: true, Release: gossip.Release},
 	}
 	got := mustRunJSON[[]debug.MemberDetails](b, "members", "-json")
 	slices.SortFunc(got, func(x, y debug.MemberDetails) int { return strings.Compare(x.Name, y.Name) })

@@ -34,7 +34,7 @@ func newUpdates(node string, n int) []*model.Update {
 	all := make([]*model.Update, n)
 	for i := range all {
 		r := clock.Replica{Node: node, Epoch: 7}
-		all[i] = &model.Update{Dot: clock.Dot{Replica: r, Version: clock.Version(i + 1)}, Time: clock.Timestamp(i), Space: "s", Key: fmt.Append(nil, "key ", i), Value: []byte("value")}
+		all[i] = &model.Update{Replica: r, Version: clock.Version(i + 1), Time: clock.Timestamp(i), Space: "s", Key: fmt.Append(nil, "key ", i), Value: []byte("value")}
 	}
 	return all
 }

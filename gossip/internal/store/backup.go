@@ -21,7 +21,7 @@ type Backup struct {
 // NewBackup writes a backup header to w and returns the Backup. It uses only cfg.Rand, which is
 // required, and cfg.Release.
 func NewBackup(w io.Writer, cfg Config) (*Backup, error) {
-	b := &Backup{w: w, header: header{file: file{kind: backupKind}, chain: cfg.Rand(), release: cfg.Release}}
+	b := &Backup{w: w, kind: backupKind, chain: cfg.Rand(), release: cfg.Release}
 	if _, err := w.Write(b.encode()); err != nil {
 		return nil, fmt.Errorf("store: write backup: %w", err)
 	}

@@ -44,7 +44,7 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 	if err := s.startLog(expected, 0); err != nil {
 		return nil, err
 	}
-	h := header{file: file{kind: snapshotKind, number: s.number}, chain: s.chain, release: s.cfg.Release}
+	h := header{kind: snapshotKind, number: s.number, chain: s.chain, release: s.cfg.Release}
 	w, err := createTemp(s.files, h, 0)
 	if err != nil {
 		return nil, err

@@ -295,7 +295,7 @@ func (s *Store) startLog(expected, reserve int64) error {
 	if len(s.pending) > frameHeaderLen {
 		end += int64(len(s.pending))
 	}
-	h := header{file: file{kind: logKind, number: s.number}, chain: s.chain, prev: s.prev, durable: end, release: s.cfg.Release}
+	h := header{kind: logKind, number: s.number, chain: s.chain, prev: s.prev, durable: end, release: s.cfg.Release}
 	free := freeSpace(s.files)
 	size := max(s.cfg.logSize(expected, free), end+reserve)
 	w, err := createTemp(s.files, h, size)

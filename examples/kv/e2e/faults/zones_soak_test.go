@@ -147,7 +147,7 @@ func (z *twoZones) startZone(zone string, host int) (daemons []*daemon) {
 	ip := z.network.ip(host)
 	for i := range zoneSize {
 		http := fmt.Sprint(ip, ":", 8000+i)
-		d := &daemon{process: process{node: fmt.Sprint(zone, i)}, url: "http://" + http}
+		d := &daemon{node: fmt.Sprint(zone, i), url: "http://" + http}
 		cmd := z.network.hosts[host].Enter(filepath.Join(proctest.PreparedDir(), "kv"),
 			"-name", d.node, "-zone", zone, "-http", http, "-key", "plain", "-access", "anyone",
 			"-bind", fmt.Sprint(ip, ":", 7946+i), "-join", z.network.ip(nearHost)+":7946")

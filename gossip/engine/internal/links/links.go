@@ -83,7 +83,7 @@ func (ls *Links) Reset(peer string) {
 	}
 	*l = Link{
 		Peer: peer, Background: l.Background, Muted: l.Muted, standby: l.standby, Fixed: l.Fixed,
-		owner: ls, window: window{Pipelined: l.Pipelined, size: initialWindow},
+		owner: ls, Pipelined: l.Pipelined, size: initialWindow,
 		sent: map[*Replica]clock.Version{}, delivers: l.delivers, bit: l.bit,
 	}
 	ls.register(l)

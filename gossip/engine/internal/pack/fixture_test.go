@@ -135,7 +135,7 @@ func drawWrites(t *rapid.T, joined *rapid.Generator[bool]) *fixture {
 	for r, w := range writers {
 		from := clock.Version(rapid.IntRange(0, int(w.version)).Draw(t, "known"))
 		if from > 0 {
-			s.theirs = append(s.theirs, message.DigestEntry{Entry: clock.Entry{Replica: w.id, Version: from}})
+			s.theirs = append(s.theirs, message.DigestEntry{Replica: w.id, Version: from})
 		}
 		if from < w.version {
 			b := naiveCandidate{id: w.id, from: from, version: w.version, arrivals: arrivals[r]}

@@ -15,7 +15,7 @@ func TestSuccessorCompressesPath(t *testing.T) {
 	t.Parallel()
 	r := &Replica{}
 	const last = maxRingSize
-	r.Log.Insert(updates.Hashed{Entry: updates.Entry{Update: &model.Update{Dot: clock.Dot{Version: last}}}}, updates.NewHasher(""))
+	r.Log.Insert(updates.Hashed{Update: &model.Update{Version: last}}, updates.NewHasher(""))
 	for v := clock.Version(1); v < last; v++ {
 		r.replacedIn(0).add(v, r, v+1, 2)
 	}
@@ -47,7 +47,7 @@ func TestSuccessorCycle(t *testing.T) {
 func TestSuccessorsAreForgotten(t *testing.T) {
 	t.Parallel()
 	r := &Replica{}
-	r.Log.Insert(updates.Hashed{Entry: updates.Entry{Update: &model.Update{Dot: clock.Dot{Version: 3}}}}, updates.NewHasher(""))
+	r.Log.Insert(updates.Hashed{Update: &model.Update{Version: 3}}, updates.NewHasher(""))
 	r.replacedIn(0).add(1, r, 3, 1)
 	_, _, atOnce := r.successor(1, 1)
 	r.replacedIn(1).add(2, r, 3, 1)
@@ -73,7 +73,7 @@ func TestReplacementsGrow(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(tt.replicas, " replicas, ", tt.drops, " drops"), func(t *testing.T) {
 			r := &Replica{Version: clock.Version(tt.drops + 1)}
-			r.Log.Insert(updates.Hashed{Entry: updates.Entry{Update: &model.Update{Dot: clock.Dot{Version: r.Version}}}}, updates.NewHasher(""))
+			r.Log.Insert(updates.Hashed{Update: &model.Update{Version: r.Version}}, updates.NewHasher(""))
 			for v := clock.Version(1); v < r.Version; v++ {
 				r.replacedIn(0).add(v, r, r.Version, tt.replicas)
 			}

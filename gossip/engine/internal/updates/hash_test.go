@@ -16,7 +16,7 @@ func TestContentCoversEveryField(t *testing.T) {
 	a := clock.Replica{Node: "a", Epoch: 1}
 	base := func() *model.Update {
 		return &model.Update{
-			Dot: clock.Dot{Replica: a, Version: 1}, Time: 5, Expires: 6, Kind: 7, Space: "space",
+			Replica: a, Version: 1, Time: 5, Expires: 6, Kind: 7, Space: "space",
 			Key: []byte("key"), Value: []byte("value"),
 			Context: clock.NewVector([]clock.Entry{{Replica: a, Version: 1}}),
 			Deps:    clock.NewDots([]clock.Dot{{Replica: a, Version: 2}}),
@@ -109,7 +109,7 @@ func TestSetHashIgnoresOrder(t *testing.T) {
 func BenchmarkHash(b *testing.B) {
 	h := NewHasher("bench")
 	u := &model.Update{
-		Dot: clock.Dot{Replica: clock.Replica{Node: "node-1", Epoch: 1}}, Time: 1, Space: "bench",
+		Replica: clock.Replica{Node: "node-1", Epoch: 1}, Time: 1, Space: "bench",
 		Key: make([]byte, 20), Value: make([]byte, 100),
 	}
 	var content uint64

@@ -27,7 +27,7 @@ func TestLogAgainstSlice(t *testing.T) {
 		}
 		var snapshots []snapshot
 		at := func(v clock.Version) Entry {
-			return Entry{Update: &model.Update{Dot: clock.Dot{Version: v}, Space: fmt.Sprint(v * v / 1000 % 3)}, Content: uint64(v)}
+			return Entry{Update: &model.Update{Version: v, Space: fmt.Sprint(v * v / 1000 % 3)}, Content: uint64(v)}
 		}
 		for range rapid.IntRange(0, 30).Draw(t, "steps") {
 			switch rapid.IntRange(0, 2).Draw(t, "what") {
@@ -122,7 +122,7 @@ func TestSnapshotOfSkipsOtherSpaces(t *testing.T) {
 	h := NewHasher("test")
 	const n, rare = 100 * ChunkLen, 50 * ChunkLen
 	for v := clock.Version(1); v <= n; v++ {
-		u := &model.Update{Dot: clock.Dot{Version: v}, Space: "common"}
+		u := &model.Update{Version: v, Space: "common"}
 		if v == rare {
 			u.Space = "rare"
 		}
@@ -149,7 +149,7 @@ func TestLogMergesSmallChunks(t *testing.T) {
 	h := NewHasher("test")
 	const n = 100 * ChunkLen
 	for v := clock.Version(1); v <= n; v++ {
-		l.Insert(h.HashEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}}), h)
+		l.Insert(h.HashEntry(Entry{Update: &model.Update{Version: v}}), h)
 	}
 	for v := clock.Version(1); v <= n; v++ {
 		if v%100 != 0 {
@@ -168,7 +168,7 @@ func TestLogShrinks(t *testing.T) {
 	h := NewHasher("test")
 	const n = 100 * ChunkLen
 	for v := clock.Version(1); v <= n; v++ {
-		l.Insert(h.HashEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}}), h)
+		l.Insert(h.HashEntry(Entry{Update: &model.Update{Version: v}}), h)
 	}
 	for v := clock.Version(2); v <= n; v++ {
 		l.Remove(v, h)
@@ -191,7 +191,7 @@ func TestLogCheck(t *testing.T) {
 	} {
 		var l Log
 		for v := clock.Version(1); v <= 3; v++ {
-			l.Insert(h.HashEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}}), h)
+			l.Insert(h.HashEntry(Entry{Update: &model.Update{Version: v}}), h)
 		}
 		damage(&l)
 		if err := l.Check(clock.Replica{}, 3); !strings.Contains(fmt.Sprint(err), want) {
@@ -207,7 +207,7 @@ func TestLogOfOneUpdateHasNoChunks(t *testing.T) {
 	h := NewHasher("test")
 	for v := clock.Version(1); v <= 3; v++ {
 		l.Remove(v-1, h)
-		l.Insert(h.HashEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}}), h)
+		l.Insert(h.HashEntry(Entry{Update: &model.Update{Version: v}}), h)
 		if l.chunks != nil || l.Len() != 1 || l.Latest().Version != v || l.Next(v-1) != l.Latest() || l.Next(v) != nil {
 			t.Errorf("after update %d: Len() = %d, Latest() = %v; want only that update, without chunks", v, l.Len(), l.Latest())
 		}
@@ -230,7 +230,7 @@ func BenchmarkLogReplace(b *testing.B) {
 						l.RemoveUpdate(newest[key], h)
 					}
 					version++
-					newest[key] = &model.Update{Dot: clock.Dot{Version: version}}
+					newest[key] = &model.Update{Version: version}
 					l.Insert(h.HashEntry(Entry{Update: newest[key]}), h)
 				}
 				for key := range keys {

@@ -36,7 +36,7 @@ func TestVectorAgainstMap(t *testing.T) {
 			diff := map[int]message.DigestEntry{}
 			for range rapid.SampledFrom([]int{1, 3, most}).Draw(t, "entries") {
 				i := rapid.IntRange(0, most-1).Draw(t, "replica")
-				d := message.DigestEntry{Entry: clock.Entry{Replica: id(i), Version: clock.Version(rapid.IntRange(0, 3).Draw(t, "version"))}}
+				d := message.DigestEntry{Replica: id(i), Version: clock.Version(rapid.IntRange(0, 3).Draw(t, "version"))}
 				d.Held = rapid.Bool().Draw(t, "held")
 				if diff[i], now[i] = d, d; d.Version == 0 && !d.Held {
 					delete(now, i)

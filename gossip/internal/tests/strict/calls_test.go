@@ -110,8 +110,8 @@ func (c *cluster) runUntil(limit time.Duration, done func() bool) (ok bool, err 
 
 // endCalls ends the calls that have succeeded, timed out, or lost their process.
 func (c *cluster) endCalls() error {
-	for i := len(c.calls) - 1; i >= 0; i-- {
-		call := c.calls[i]
+	for i, call := range slices.Backward(c.calls) {
+
 		n := call.node
 		switch {
 		case !n.Up() || processOf(n) != call.process:
