@@ -89,6 +89,18 @@ func (t *Tracker) NoteRefused(name string) {
 	}
 }
 
+// sendersAmong forgets the refused senders that are no longer members, and returns the others.
+func (t *Tracker) sendersAmong(members []transport.Member) map[string]time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	maps.DeleteFunc(t.senders, func(name string, _ time.Time) bool {
+		return !slices.ContainsFunc(members, func(m transport.Member) bool { return m.Name == name })
+	})
+	t.hasSenders.Store(len(t.senders) > 0)
+	return maps.Clone(t.senders)
+}
+
 // NoteAccepted records that a node has sent a message of a supported release.
 func (t *Tracker) NoteAccepted(name string) {
 	if !t.hasSenders.Load() {
@@ -104,9 +116,7 @@ func (t *Tracker) NoteAccepted(name string) {
 // Problems describes the live members that are too old, in the order of their names.
 func (t *Tracker) Problems() (problems []transport.Problem) {
 	members, _ := t.transport.Members()
-	t.mu.Lock()
-	senders := maps.Clone(t.senders)
-	t.mu.Unlock()
+	senders := t.sendersAmong(members)
 
 	for _, m := range members {
 		_, wasRefused := senders[m.Name]
