@@ -69,7 +69,7 @@ func TestLongRoundTrip(t *testing.T) {
 func TestRoundTripsLongerThanInterval(t *testing.T) {
 	t.Parallel()
 	for _, lag := range []time.Duration{600 * time.Millisecond, time.Second, 2 * time.Second} {
-		for _, window := range []int{0, 64 << 10} {
+		for _, window := range []int{-1, 0, 64 << 10} {
 			t.Run(fmt.Sprint(lag, " ", window), func(t *testing.T) {
 				t.Parallel()
 				w := newWorld(t, 1, 2, engine.Config{Window: window})
