@@ -117,7 +117,7 @@ func TestJoiningNodeWaits(t *testing.T) {
 	w.mustWrite(alone, "s", "k", "v")
 }
 
-// A member that does not collect prevents collection on all others.
+// A member that writes no reports, as with Unsafe.Classic, prevents collection on all others.
 func TestNonCollectingMemberBlocksCollection(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, collecting)

@@ -8,6 +8,8 @@ import (
 // firstExchange returns the ID that precedes a node's first exchange. It makes a clash with the IDs
 // of a peer or an earlier incarnation unlikely, even if all nodes use the same seed. Two exchanges
 // with one ID between the same nodes would be confused.
+//
+// The top byte must stay 0, because it is reserved for announcing a newer wire version.
 func firstExchange(random uint64, h *updates.Hasher, self clock.Replica) uint64 {
 	random ^= h.Member(clock.Dot{Replica: self}, 0).Lo
 	return random >> 16

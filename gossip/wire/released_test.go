@@ -63,8 +63,8 @@ func recordMessages(t *testing.T, c *Codec, all []*message.Message) {
 	}
 }
 
-// laterSamples returns messages with an absence, short reports, the types of spaces, and the request
-// and answer for part of a long retirement.
+// laterSamples returns messages with an absence, short reports, the types of spaces, and the
+// request and answer for part of a long retirement.
 func laterSamples() []*message.Message {
 	a, b, c := clock.Replica{Node: "a", Epoch: 1000}, clock.Replica{Node: "b", Epoch: 999}, clock.Replica{Node: "c", Epoch: 5}
 	reports := &message.Message{Kind: message.Fin, From: a, HLC: start, ShortReports: true, ReportSum: 9, Reports: []message.Report{

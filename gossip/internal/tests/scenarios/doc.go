@@ -1,5 +1,6 @@
 // Package scenarios tests whole nodes in particular uses. A file's name begins with its topic. The
-// topics share a package, because each test package compiles the generic models again.
+// topics share a package, because each test package compiles the generic models again. All of
+// the tests need the tag long, but most also run under the race detector without it.
 //
 // Allocations and CPU time are counted for the whole process, so a test that counts them must not
 // be parallel. A test that limits them runs in virtual time, where a slow machine adds no
@@ -24,8 +25,8 @@
 // exact oracle, which knows only the calls that succeeded. Each key is written once, and is deleted
 // only by a node that shows it. The flags -devices and -for set the size of a run.
 //
-// The grids, which need the tag long, sync a device over a line with a given round-trip time and
-// rate. Each sync must deliver everything within a time that follows from those two.
+// The grids sync a device over a line with a given round-trip time and rate. Each sync must deliver
+// everything within a time that follows from those two.
 //
 // # Registry
 //

@@ -21,9 +21,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// These tests limit the allocations of catch-ups, live writes, and calls of the data types. The limits
-// are for 64-bit systems; 32-bit systems need less. An update with one of these keys and values takes
-// 144 bytes when packed. The race detector adds allocations of its own, so the tests are not built with it.
+// These tests limit the allocations of catch-ups, live writes, and calls of the data types. The
+// limits are for 64-bit systems; 32-bit systems need less. An update with one of these keys and
+// values takes 144 bytes when packed. The race detector adds allocations of its own, so the tests
+// are not built with it.
 
 const countedKeys = 10_000
 

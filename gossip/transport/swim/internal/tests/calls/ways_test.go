@@ -37,7 +37,7 @@ var ways = []way{
 }
 
 // TestCalls runs each row in the ways that apply to it. The local writes share most of their code,
-// so they take turns among the ways that test only that code. The tag long adds the rest.
+// so they take turns among the ways that test only that code. ways_long_test.go has the rest.
 func TestCalls(t *testing.T) {
 	playAll(t, isPlayedByDefault)
 }
