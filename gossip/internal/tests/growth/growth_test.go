@@ -46,7 +46,7 @@ type flagsFunc func(name string, nodes, turns int) []string
 // compare runs all cases of a package in a small cluster and in a large one.
 func compare(t *testing.T, pkg string, flags flagsFunc) {
 	binary := filepath.Join(t.TempDir(), "cases.test")
-	run(t, "go", "test", "-C", "../../../..", "-buildvcs=false", "-c", "-o", binary, "-covermode=count", "-coverpkg=./gossip/...,./clock,./model,./model/internal/index,./model/internal/value,./flowcontrol", pkg)
+	run(t, "go", "test", "-C", "../../../..", "-buildvcs=false", "-tags=long", "-c", "-o", binary, "-covermode=count", "-coverpkg=./gossip/...,./clock,./model,./model/internal/index,./model/internal/value,./flowcontrol", pkg)
 	listed := run(t, binary, flags(".+", 1000, 5)...)
 	cases := regexp.MustCompile(`(?:Benchmark|PASS: Test)Crowd/([a-z-]+)`).FindAllStringSubmatch(listed, -1)
 	if len(cases) == 0 {
