@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"io"
 	"math"
 	"testing"
 
@@ -38,5 +40,29 @@ func TestDrops(t *testing.T) {
 		if got := 100 * float64(dropped) / tries; math.Abs(got-tt.want) > min(tt.want, 2) {
 			t.Errorf("%s: dropped %.1f%%, want %.0f%%", tt.name, got, tt.want)
 		}
+	}
+}
+
+// A write that no other member has acknowledged does not make the end of a run fail.
+func TestStopDiscardsUnacknowledgedWrites(t *testing.T) {
+	d := newDemo(options{nodes: 2, chaos: true}, io.Discard)
+	ctx := t.Context()
+	for _, m := range d.members {
+		if err := d.start(ctx, m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := d.await(ctx, "the nodes to find each other", d.connected); err != nil {
+		t.Fatal(err)
+	}
+
+	// The writes before the partition wait until both members have been admitted.
+	for _, step := range []func(context.Context) error{d.write, d.write, d.partition, d.write, d.write} {
+		if err := step(ctx); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := d.stop(); err != nil {
+		t.Errorf("stop = %v, want nil", err)
 	}
 }

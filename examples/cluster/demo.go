@@ -185,12 +185,16 @@ func (d *demo) start(ctx context.Context, m *member) error {
 	return nil
 }
 
-// stop stops all running members.
+// stop stops all running members. The data ends with the run, so it does not matter whether a
+// member has seen the acknowledgment of its last write before the others stop.
 func (d *demo) stop() error {
 	var errs []error
 	for _, m := range d.members {
-		if m.up() {
-			errs = append(errs, m.stop())
+		if !m.up() {
+			continue
+		}
+		if err := m.stop(); !errors.Is(err, gossip.ErrNotHandedOver) {
+			errs = append(errs, err)
 		}
 	}
 	return errors.Join(errs...)
