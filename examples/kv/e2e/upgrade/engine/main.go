@@ -14,7 +14,6 @@ import (
 	"fmt"
 	"math/rand"
 	"os"
-	"reflect"
 	"slices"
 	"time"
 
@@ -172,15 +171,10 @@ func (r *Request) drafts() []model.Draft {
 }
 
 func (n *node) start(now time.Time, r Request) (err error) {
-	cfg := engine.Config{
+	n.Engine, err = engine.New(now, engine.Config{
 		Self: clock.Replica{Node: r.Name, Epoch: uint64(r.Now)}, Cluster: "upgrade", Codec: n.codec,
 		Rand: rand.New(rand.NewSource(r.Now)), Budget: 4 << 10, Window: 4 << 10, ReportInterval: time.Second, Joining: r.Up, MaxUpdate: r.MaxUpdate,
-	}
-	if collect := reflect.ValueOf(&cfg).Elem().FieldByName("Collect"); collect.IsValid() {
-		collect.SetBool(true) // the previous release collects only on request
-	}
-
-	n.Engine, err = engine.New(now, cfg)
+	})
 	if err != nil {
 		return err
 	}
