@@ -23,7 +23,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-const upgradeAdvice = "upgrade all nodes to release 0.14 first"
+const upgradeAdvice = "back up the old nodes, and upgrade them to release 0.14 first"
 
 // oldSender is a transport whose messages to the node "new" have the release field of 0.13.
 type oldSender struct{ transport.Transport }
