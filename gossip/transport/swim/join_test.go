@@ -480,18 +480,23 @@ func TestJoinSparesSeed(t *testing.T) {
 				start(t, nw.defaults(name, seed.Addr()))
 			}
 
-			// About 15 exchanges follow the join, and nothing else makes the node dial.
+			// Only the exchanges that follow the join make the node dial. It picks among all members,
+			// including the seed, and an answer leaves time for only a few more exchanges. So the seed
+			// answers at most once, which gives the node about a dozen tries to pick another member.
 			cfg := nw.defaults("new", seed.Addr())
 			cfg.JoinInterval = time.Millisecond
 			cfg.RedialInterval = time.Hour
 			cfg.PushPullInterval = 1_000_000 * time.Hour
 			setProbeInterval(&cfg, time.Hour)
-			var joined, askedOther atomic.Bool
+			var joined, askedSeed, askedOther atomic.Bool
 			testhook.HooksOf(&cfg).Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 				if addr != seed.Addr() {
 					askedOther.Store(true)
-				} else if joined.Load() && !seedAnswers {
-					return nil, context.DeadlineExceeded
+				} else if joined.Load() {
+					isRepeat := askedSeed.Swap(true)
+					if isRepeat || !seedAnswers {
+						return nil, context.DeadlineExceeded
+					}
 				}
 				return nw.Dial(ctx, addr)
 			}
