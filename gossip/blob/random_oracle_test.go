@@ -30,7 +30,18 @@ type pinWrite struct {
 	copies  int
 	knownTo map[*machine]bool
 	lost    bool // all nodes that had the write may have lost their state
+
+	// heardBy is like knownTo, but keeps the nodes that have lost their state, because their stores
+	// can recover the pin.
+	heardBy map[*machine]bool
+
+	// unprotected is set if an injected fault has left only copies on nodes that have never heard of
+	// the pin. Those nodes may delete them.
+	unprotected bool
 }
+
+// mayBeGone reports whether injected faults excuse the loss of the pinned blob.
+func (w *pinWrite) mayBeGone() bool { return w.blob.destroyed || w.unprotected }
 
 func (w *pinWrite) String() string {
 	if w.blob == nil {
@@ -58,6 +69,7 @@ func (o *oracle) holders(s *sample) []*machine {
 
 func (o *oracle) begin(m *machine, name string, s *sample, copies int) *pinWrite {
 	w := &pinWrite{name: name, blob: s, copies: copies, knownTo: map[*machine]bool{m: true}}
+	w.heardBy = maps.Clone(w.knownTo)
 	o.writes = append(o.writes, w)
 	return w
 }
@@ -93,6 +105,7 @@ func (o *oracle) gossiped() {
 			for _, to := range o.machines {
 				if w.knownTo[from] && from.reaches(to) {
 					w.knownTo[to] = true
+					w.heardBy[to] = true
 				}
 			}
 		}
@@ -107,12 +120,26 @@ func (o *oracle) forget(m *machine) {
 	}
 }
 
-// destroy injects a fault, and records the blobs whose last copy it takes.
+// isProtected reports whether w is a pin, and a node that has heard of it has an intact copy.
+func (o *oracle) isProtected(w *pinWrite) bool {
+	return w.blob != nil && slices.ContainsFunc(o.holders(w.blob), func(m *machine) bool { return w.heardBy[m] })
+}
+
+// destroy injects a fault. It records the blobs whose last copy the fault takes, and the pins that
+// it leaves unprotected.
 func (o *oracle) destroy(fault func()) {
 	existing := slices.DeleteFunc(slices.Clone(o.samples), func(s *sample) bool { return len(o.holders(s)) == 0 })
+	protected := slices.DeleteFunc(slices.Clone(o.writes), func(w *pinWrite) bool { return !o.isProtected(w) })
+
 	fault()
+
 	for _, s := range existing {
 		s.destroyed = s.destroyed || len(o.holders(s)) == 0
+	}
+	for _, w := range protected {
+		if len(o.holders(w.blob)) > 0 && !o.isProtected(w) {
+			w.unprotected = true
+		}
 	}
 }
 
@@ -129,7 +156,7 @@ func (o *oracle) checkNames(problem string, ok func(*pinWrite) bool) error {
 // checkKept checks that no confirmed blob has been deleted. It applies at all times.
 func (o *oracle) checkKept() error {
 	return o.checkNames("deleted blob", func(w *pinWrite) bool {
-		return w.blob == nil || w.blob.destroyed || len(o.holders(w.blob)) > 0
+		return w.blob == nil || w.mayBeGone() || len(o.holders(w.blob)) > 0
 	})
 }
 
@@ -147,12 +174,12 @@ func (o *oracle) checkSettled(p *process) error {
 		if w.blob == nil {
 			return w.lost || pins[w.name] == blob.Pin{}
 		}
-		return pins[w.name] == blob.Pin{Ref: w.blob.ref, Copies: w.copies} || w.lost && (pinned[w.blob.ref] || w.blob.destroyed)
+		return pins[w.name] == blob.Pin{Ref: w.blob.ref, Copies: w.copies} || w.lost && (pinned[w.blob.ref] || w.mayBeGone())
 	}
 	if err := o.checkNames("wrong pin", isCurrent); err != nil {
 		return fmt.Errorf("%w, but %s has %v", err, p.name, pins)
 	}
 	return o.checkNames("missing copies", func(w *pinWrite) bool {
-		return isCurrent(w) && (w.blob == nil || w.blob.destroyed || len(o.holders(w.blob)) >= w.copies || w.lost && len(o.holders(w.blob)) > 0)
+		return isCurrent(w) && (w.blob == nil || w.mayBeGone() || len(o.holders(w.blob)) >= w.copies || w.lost && len(o.holders(w.blob)) > 0)
 	})
 }

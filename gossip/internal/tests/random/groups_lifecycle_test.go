@@ -106,10 +106,12 @@ func (r *groupRun) afterLeave(h *groupHost, err error) {
 
 // afterDecommission replaces the machine with an empty one, or checks that the node still works.
 func (r *groupRun) afterDecommission(h *groupHost, err error) {
-	if err != nil && strings.Contains(err.Error(), "Host.Forget") { // all data must still be safe
-		r.unannounced, err = append(r.unannounced, h.name), nil
+	// A node that keeps running can give the same advice about another node.
+	isUnannounced := err != nil && h.node.Err() != nil && strings.Contains(err.Error(), "call Retire")
+	if isUnannounced {
+		r.unannounced = append(r.unannounced, h.name)
 	}
-	if err == nil {
+	if err == nil || isUnannounced { // all data must be safe either way
 		r.checkBlobHandoff(h, true)
 		fixture.Must(r.t, os.RemoveAll(filepath.Join(r.dir, h.name)))
 		*h = groupHost{name: h.name + oneOf(r.dice, "", "r")}
@@ -139,11 +141,25 @@ func (r *groupRun) stayingCopies(g *groupOracle) (copies []*groupCopy) {
 // forgetUnannounced follows the advice of Decommission for the nodes that have not been replaced under their names.
 func (r *groupRun) forgetUnannounced() {
 	for _, name := range r.unannounced {
+		if slices.ContainsFunc(r.hosts, func(h *groupHost) bool { return h.name == name }) {
+			continue
+		}
+		r.retire(name)
 		for _, g := range r.groups {
-			if !slices.ContainsFunc(r.hosts, func(h *groupHost) bool { return h.name == name }) {
-				fixture.Must(r.t, r.driver.block(time.Minute, func(ctx context.Context) error { return r.hosts[0].host.Forget(ctx, g.name, name) }))
-			}
+			fixture.Must(r.t, r.driver.block(time.Minute, func(ctx context.Context) error { return r.hosts[0].host.Forget(ctx, g.name, name) }))
 		}
 	}
 	r.unannounced = nil
+}
+
+// retire calls Retire on the first node that knows the name. A new machine may not know it yet.
+func (r *groupRun) retire(name string) {
+	for _, h := range r.hosts {
+		err := r.driver.block(time.Minute, func(ctx context.Context) error { return h.node.Retire(ctx, name) })
+		r.report.tracef("%s retires %s: %v", h.name, name, err)
+		if !errors.Is(err, gossip.ErrUnknownNode) {
+			fixture.Must(r.t, err)
+			return
+		}
+	}
 }
