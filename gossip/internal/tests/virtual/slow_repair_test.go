@@ -201,7 +201,9 @@ func TestRepairingNodesDoNotVote(t *testing.T) {
 		fixture.Must(t, errors.Join(b.Leave(t.Context()), c.Leave(t.Context())))
 		net.Heal()
 		time.Sleep(20 * time.Second) // many report intervals
-		fixture.Must(t, a.Close())
+		if err := a.Close(); !errors.Is(err, gossip.ErrNotHandedOver) {
+			t.Errorf("Close = %v, want ErrNotHandedOver, because the deletes are lost", err)
+		}
 
 		if err := x.Await(within(t, 2*time.Minute), token); err == nil {
 			t.Fatalf("Await = nil with %d keys, want an error", x.Map.Len())

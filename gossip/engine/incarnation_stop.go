@@ -1,0 +1,316 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/state"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
+
+// A Scope selects the data that a stopping node must account for. Only the program's writes and
+// deletes are data, including collected deletes. Presence values and bookkeeping are not.
+type Scope uint8
+
+const (
+	// AllData is everything that the node has.
+	AllData Scope = iota
+
+	// OwedData is the node's own writes, and the data for which other nodes may have relied on it:
+	// those that it has acknowledged while they were stopping, and the other ends of its streams.
+	// Every write is thus owed by some running node, until a stop has accounted for it.
+	OwedData
+)
+
+// versionIn returns the version of r that a peer needs in order to have the data in a scope.
+func (e *Engine) versionIn(s Scope, r *state.Replica) clock.Version {
+	ev := &e.evidence
+	switch {
+	case s == AllData || ev.owesAll || r.ID == e.state.Self:
+		return r.DataVersion()
+	case ev.owed != nil:
+		return min(r.DataVersion(), ev.owed.Version(r.ID))
+	}
+	return 0
+}
+
+// includesPrunings reports whether a scope may include the deletes of pruned replicas, which have
+// no versions.
+func (e *Engine) includesPrunings(s Scope) bool {
+	includesOthers := s == AllData || e.evidence.owesAll || e.evidence.owed != nil
+	return includesOthers && e.state.Retired.AnyPruned()
+}
+
+// isCoveredBy reports whether the chosen peers together have acknowledged the data in a scope.
+func (e *Engine) isCoveredBy(s Scope, isChosen func(*peerRecord) bool) bool {
+	var holders []*peerVersions
+	for _, r := range e.evidence.tracked {
+		if isChosen(r) && !r.mayLackDeletes && !e.isGoneForGood(r.id) {
+			holders = append(holders, r.versions)
+		}
+	}
+	if e.hasConflictedWrites() || (len(holders) == 0 && e.includesPrunings(s)) {
+		return false
+	}
+
+	for _, r := range e.state.Replicas {
+		want := e.versionIn(s, r)
+		hasReplica := func(v *peerVersions) bool { return v.of(r.ID) >= want }
+		if want > 0 && !slices.ContainsFunc(holders, hasReplica) {
+			return false
+		}
+	}
+	return true
+}
+
+// isGoneForGood reports whether an incarnation has retired, and has left no directory behind.
+func (e *Engine) isGoneForGood(id clock.Replica) bool {
+	return e.state.IsRetired(id) && !e.IsParked(id.Node)
+}
+
+// IsKept reports whether members with directories, or the other ends of streams, have acknowledged
+// the data in a scope. They need not be running. It is true if there is no such data.
+func (e *Engine) IsKept(s Scope) bool {
+	return e.isCoveredBy(s, func(r *peerRecord) bool {
+		// A node of release 0.14 mentions its directory only when it leaves.
+		hasLeftDirectory := e.IsParked(r.id.Node) && e.state.Retired.Of(r.id.Node).Gone == r.id.Epoch
+		return r.isKeeper() || hasLeftDirectory
+	})
+}
+
+// HasAcknowledged reports whether a member has acknowledged the data in a scope, at any time.
+func (e *Engine) HasAcknowledged(node string, s Scope) bool {
+	return e.isCoveredBy(s, func(r *peerRecord) bool { return r.id.Node == node })
+}
+
+// IsHandedOff reports whether members that are staying have acknowledged the data in a scope since
+// [Engine.BeginHandoff]. They then owe that data.
+func (e *Engine) IsHandedOff(s Scope) bool {
+	h := &e.handoff
+	if !h.started || e.hasConflictedWrites() || (h.prunings && e.includesPrunings(s)) {
+		return false
+	}
+
+	for id, en := range h.pending { // order: any entry decides
+		r := e.state.Lookup(id)
+		if r == nil || !r.NeedsHandoff() {
+			continue
+		}
+		acknowledged := en.sent
+		if r.Floor > 0 {
+			acknowledged = en.held
+		}
+		if acknowledged < min(en.target, e.versionIn(s, r)) {
+			return false
+		}
+	}
+	return true
+}
+
+// A Fate is what a node knows about the end of another one.
+type Fate struct {
+	// IsLeaving reports whether the node has said, during this node's handoff, that it is leaving too.
+	IsLeaving bool
+	// HasStopped reports whether it has sent a farewell.
+	HasStopped bool
+	// IsRetired reports whether its latest known incarnation is retired.
+	IsRetired bool
+	// IsInMemory reports whether it is known to have no directory from which it could return.
+	IsInMemory bool
+}
+
+// FateOf returns what this node knows about the end of another one.
+func (e *Engine) FateOf(now time.Time, node string) Fate {
+	r := cmp.Or(e.evidence.records[node], new(peerRecord))
+	f := Fate{HasStopped: r.hasStopped, IsInMemory: r.storage == message.InMemory}
+	if p := e.peers.byName[node]; p != nil {
+		f.IsLeaving = p.handoff.leaving
+	}
+
+	// An incarnation that has never written is in no vector, so every record of an epoch counts. That
+	// of a parked node is the one after its retirement.
+	t := e.state.Retired.Of(node)
+	if t == nil || t.Gone < max(r.id.Epoch, 1) {
+		return f
+	}
+	latest := e.epochToRetire(now, node)
+	isParked := e.IsParked(node)
+	if latest == t.Gone || (isParked && latest == t.Gone+1) {
+		f.IsRetired = true
+		f.IsInMemory = !isParked
+	}
+	return f
+}
+
+// KnowsStorageOfLeavers reports whether each live member that is leaving has said whether it has a
+// directory, or has retired. The ACK in which it says that it is leaving has no room for that.
+func (e *Engine) KnowsStorageOfLeavers() bool {
+	return !slices.ContainsFunc(e.peers.alive, func(p *peer) bool {
+		r := e.evidence.records[p.name]
+		hasSaid := r != nil && r.storage != 0
+		return p.handoff.leaving && !p.isStreamPeer() && !hasSaid && !e.HasLeft(p.name)
+	})
+}
+
+// storage returns what this node tells its peers about its directory.
+func (e *Engine) storage() message.Storage {
+	switch {
+	case !e.cfg.Persist:
+		return message.InMemory
+	case e.handoff.started && !e.collector.keepsDirectory:
+		return 0 // it may discard the directory, or resume with it
+	}
+	return message.OnDisk
+}
+
+// FormerMembers returns the sorted names of the members that may outlive this node, although
+// membership may no longer list them: those that are absent without having retired, and those that
+// have a directory.
+func (e *Engine) FormerMembers(now time.Time) []string {
+	names := e.awaitedMembers(now)
+	for name, r := range e.evidence.records { // order: sorted below
+		if r.isStoredMember() && !e.isGoneForGood(r.id) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// awaitedMembers returns the sorted names of the absent members whose return the cluster expects.
+func (e *Engine) awaitedMembers(now time.Time) []string {
+	vs := &e.voters
+	if !vs.hasHadMembers { // a device knows its server's members, but is not one of them
+		return nil
+	}
+
+	names := slices.Concat(vs.unreachable(now), vs.census.ReservedFor(), vs.absentNames(now))
+	for _, seat := range vs.seats.All() {
+		if e.IsParked(seat.Node) {
+			names = append(names, seat.Node)
+		}
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return name == e.state.Self.Node || vs.isClient(name) })
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// HasStoredMember reports whether any other member is known to have a directory.
+func (e *Engine) HasStoredMember(now time.Time) bool {
+	return slices.ContainsFunc(e.FormerMembers(now), func(name string) bool {
+		r := e.evidence.records[name]
+		return e.IsParked(name) || (r != nil && r.isStoredMember())
+	})
+}
+
+// StreamPeers returns the sorted names of the latest nodes that this one has synced with over a
+// stream, apart from clients and followers.
+func (e *Engine) StreamPeers() (names []string) {
+	for name, r := range e.evidence.records { // order: sorted below
+		if r.isStreamPeer {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// HasHadMembers reports whether membership has listed a peer, or the store had one.
+func (e *Engine) HasHadMembers() bool { return e.voters.hasHadMembers }
+
+// HasUnpublishedData reports whether this node has made a write or delete that no peer is known to
+// have.
+func (e *Engine) HasUnpublishedData() bool {
+	return e.state.Lookup(e.state.Self).DataVersion() > e.incarnation.published || e.hasConflictedWrites()
+}
+
+// SendFarewell tells the live members that this node is stopping for good, and whether it leaves a
+// directory behind. It does nothing after [Engine.Depart], whose retirement travels in a farewell.
+func (e *Engine) SendFarewell(now time.Time, keepsDirectory bool) (out Output) {
+	if !e.IsDeparting() {
+		e.time.Read(now)
+		e.sendFarewells(now, keepsDirectory, &out)
+	}
+	return out
+}
+
+// SendFarewellOverStream is like [Engine.SendFarewell], for the other end of a stream. Call it only
+// if no other node and no directory outlives this node, because the receiver concludes that.
+func (e *Engine) SendFarewellOverStream(now time.Time, node string) (out Output) {
+	if p := e.peers.byName[node]; p != nil && p.role == streamPeer {
+		out.send(node, true, e.newFarewell(now, p, message.InMemory))
+	}
+	return out
+}
+
+func (e *Engine) newFarewell(now time.Time, p *peer, storage message.Storage) *message.Message {
+	m := e.newMessage(now, p, message.Live, 0)
+	m.Leaving = true
+	m.SetStorage(storage)
+	e.addOwnRetirement(p, m)
+	return m
+}
+
+// sendFarewells sends a farewell to each live member; see [message.Message.IsFarewell].
+func (e *Engine) sendFarewells(now time.Time, keepsDirectory bool, out *Output) {
+	storage := message.InMemory
+	var versions []message.DigestEntry
+	if keepsDirectory {
+		storage = message.OnDisk
+		versions = e.storedVersions()
+	}
+
+	for _, p := range e.peers.alive {
+		hasLink := e.broadcast.hasLink(p.name)
+		needsConnection := e.cfg.SharedLinks && !hasLink // groups have no datagrams
+		if p.isStreamPeer() || needsConnection || e.evidence.hasStopped(p.name) {
+			continue
+		}
+
+		// On a link, a retirement cannot overtake this node's last updates. The member would refuse
+		// them if it did.
+		m := e.newFarewell(now, p, storage)
+		usesLink := hasLink && len(m.Retired) > 0
+		out.send(p.name, usesLink || e.cfg.Codec.Size(m) > e.cfg.MaxDatagram, m)
+		e.sendStoredVersions(now, p, m, versions, usesLink, out)
+	}
+}
+
+// sendStoredVersions repeats a farewell with the versions in this node's directory. A member in
+// memory needs them if it stops before this node returns. They go in a second message, because they
+// may need a connection, which can fail to open in time.
+func (e *Engine) sendStoredVersions(
+	now time.Time, p *peer, farewell *message.Message, versions []message.DigestEntry, usesLink bool, out *Output,
+) {
+	var storage message.Storage
+	if r := e.evidence.records[p.name]; r != nil {
+		storage = r.storage
+	}
+	if len(versions) == 0 || storage == message.OnDisk {
+		return
+	}
+
+	m := *farewell
+	m.Digest.Entries = versions
+	m.RetiredSum = e.state.Retired.Sum()
+	m.Stale = !e.Clean() || e.state.IsUninformed() || e.recovery.wantsToSurvey(now, p)
+	isLarge := e.cfg.Codec.Size(&m) > e.cfg.MaxDatagram
+	if !isLarge || storage == message.InMemory {
+		out.send(p.name, usesLink || isLarge, &m)
+	}
+}
+
+// storedVersions returns this node's versions of the replicas that have data, as far as they fit in
+// a farewell.
+func (e *Engine) storedVersions() (all []message.DigestEntry) {
+	const maxEntrySize = message.MaxName + dotSize
+	limit := min(maxAckRequestEntries, e.packer.halfMessage()/maxEntrySize)
+	for _, r := range e.state.Replicas {
+		if r.DataVersion() > 0 && len(all) < limit {
+			all = append(all, message.DigestEntry{Replica: r.ID, Version: r.Version})
+		}
+	}
+	return all
+}

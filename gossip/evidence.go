@@ -1,0 +1,199 @@
+package gossip
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+// A call that stops a node returns nil only with evidence that no data is lost:
+//
+//   - The node's own directory has its data; see isStoredSafely.
+//   - Other nodes have acknowledged it; see isSafeElsewhere.
+//   - The cluster was only in memory, and ends with this node; see checkEnd and checkStreams.
+//
+// Anything that is unknown is thus an error. The calls differ only in the evidence that they accept.
+// Decommission accepts no directory of its own, and the end of the cluster only if it has no keys.
+// HandOff accepts only a member that is staying. Close accounts for less data, and has less time to
+// find evidence, so it accepts that of endTerms too.
+
+// isStoredSafely reports whether the node's own directory has its data.
+func (n *Node) isStoredSafely() bool { return n.store.OnDisk() && n.store.Err() == nil }
+
+// isSafeElsewhere reports whether other nodes have acknowledged the data in a scope: members that
+// are staying, members with directories, or the other ends of streams.
+func (n *Node) isSafeElsewhere(scope engine.Scope) bool {
+	e := n.core.Lock()
+	defer n.core.Unlock()
+	return e.IsHandedOff(scope) || e.IsKept(scope)
+}
+
+// isKept is like isSafeElsewhere, but ignores the members that have the data only in memory.
+func (n *Node) isKept(scope engine.Scope) bool {
+	e := n.core.Lock()
+	defer n.core.Unlock()
+	return e.IsKept(scope)
+}
+
+func (n *Node) hasStoredMember() bool {
+	e := n.core.Lock()
+	defer n.core.Unlock()
+	return e.HasStoredMember(time.Now())
+}
+
+func (n *Node) fateOf(member string) engine.Fate {
+	e := n.core.Lock()
+	defer n.core.Unlock()
+	return e.FateOf(time.Now(), member)
+}
+
+func (n *Node) streamPeers() []string {
+	e := n.core.Lock()
+	defer n.core.Unlock()
+	return e.StreamPeers()
+}
+
+// endTerms holds further evidence for checkEnd. Each function may be nil.
+type endTerms struct {
+	hasData   func(member string) bool    // it has acknowledged the data, so it may outlive this node
+	hasExited func(transport.Member) bool // its process has ended, although it has not left
+}
+
+// errMayReturn describes a member that is not running, but in whose directory the cluster may live on.
+var errMayReturn = errors.New("has stopped, and may return with a directory that lacks the data: " +
+	"stop this node while that one runs, or first call Retire if it is gone for good")
+
+// mayRun reports whether a result of checkEnd is about a member that may be running.
+func mayRun(survivor error) bool { return survivor != nil && !errors.Is(survivor, errMayReturn) }
+
+// checkEnd returns nil if no member can outlive this node. Otherwise it names one that may, and
+// prefers one that may be running.
+func (n *Node) checkEnd(terms endTerms) error {
+	e := n.core.Lock()
+	former := e.FormerMembers(time.Now())
+	n.core.Unlock()
+
+	// A member that is no longer listed is no more known to have stopped than one that has failed.
+	members := map[string]transport.Member{}
+	for _, name := range former {
+		members[name] = transport.Member{Name: name, State: transport.Failed}
+	}
+	for _, m := range n.members() {
+		members[m.Name] = m
+	}
+	delete(members, n.cfg.Name)
+
+	var stopped error
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		err := n.checkEndOf(members[name], terms)
+		if mayRun(err) {
+			return err
+		}
+		if stopped == nil {
+			stopped = err
+		}
+	}
+
+	// This follows the members, because a stopped node lists none, and so looks like the last one.
+	if err := n.checkAllKnown(); err != nil {
+		return err
+	}
+	return stopped
+}
+
+// checkEndOf returns nil if a member is known to end along with this node.
+func (n *Node) checkEndOf(m transport.Member, terms endTerms) error {
+	if terms.hasData != nil && terms.hasData(m.Name) {
+		return nil
+	}
+
+	// A live member that seems retired may be a new process.
+	fate := n.fateOf(m.Name)
+	hasLeft := m.State == transport.Left || (fate.IsRetired && (fate.HasStopped || !m.Live()))
+	hasStopped := hasLeft || (m.Live() && fate.IsLeaving) || (terms.hasExited != nil && terms.hasExited(m))
+
+	switch {
+	case hasStopped && fate.IsInMemory:
+		return nil
+	case hasStopped:
+		return fmt.Errorf("member %q %w", m.Name, errMayReturn)
+	case m.Live():
+		return fmt.Errorf("member %q is listed as live, but has not acknowledged the data: "+
+			"check the connection to it, or give Leave more time", m.Name)
+	}
+	return fmt.Errorf("member %q is unreachable, and may be running without the data: "+
+		"stop this node while that one is reachable, or first call Retire if it is gone for good", m.Name)
+}
+
+// checkAllKnown returns an error if the cluster may have members that this node does not know.
+func (n *Node) checkAllKnown() error {
+	hasHadMembers := n.core.Lock().HasHadMembers()
+	n.core.Unlock()
+	isSynced := n.startup.IsSynced()
+
+	// Once a node has synced with members, it expects the seeds of those that have left to fail.
+	for _, f := range n.transport.FailedSeeds() {
+		if f.Foreign || !hasHadMembers || !isSynced {
+			return fmt.Errorf("a seed may lead to members that lack the data, so correct it or remove it: %v", f)
+		}
+	}
+
+	switch {
+	case !isSynced:
+		return errors.New("the node may not know all members yet: wait for Synced before you stop it")
+	case !n.ownMember().Self || n.transport.Err() != nil:
+		return errors.New("the node has stopped, and no longer knows its members")
+	}
+	return nil
+}
+
+// checkStreams returns an error if the cluster may live on at the other end of a stream.
+func (n *Node) checkStreams() error {
+	if !n.streams.HasHadPeers() {
+		return nil
+	}
+
+	names := n.streamPeers()
+	if len(names) == 1 && n.fateOf(names[0]).HasStopped {
+		return nil // see sendFarewell
+	}
+
+	peer := "the other end of a stream"
+	if len(names) > 0 {
+		peer = fmt.Sprintf("%q, the other end of a stream,", names[0])
+	}
+	return fmt.Errorf("%s has not acknowledged the data: call Sync before you stop this node", peer)
+}
+
+// checkDelivered is like checkStreams, but returns nil if other nodes keep all data.
+func (n *Node) checkDelivered() error {
+	if n.isKept(engine.AllData) {
+		return nil
+	}
+	return n.checkStreams()
+}
+
+// sendFarewell gives the members the evidence that this node has stopped. keepsDir is false if the
+// caller will erase the node's directory.
+func (n *Node) sendFarewell(keepsDir bool) {
+	keepsDir = keepsDir && n.store.OnDisk()
+
+	// The only error is ErrClosed, and a closed node has no members.
+	_ = n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+		return e.SendFarewell(now, keepsDir), nil
+	})
+
+	// The other end of a stream stands for its whole cluster, so it may hear of this node's end only
+	// if nothing else is left.
+	peers := n.streamPeers()
+	if len(peers) == 1 && !keepsDir && !n.hasPeers() && n.checkEnd(endTerms{}) == nil {
+		_ = n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+			return e.SendFarewellOverStream(now, peers[0]), nil
+		})
+	}
+}
