@@ -29,6 +29,7 @@ func (c *cluster) allFaults() []fault {
 		{4, p.restarts, c.restartAny},
 		{3, p.scale, c.scale},
 		{4, p.retire, c.retireAbsent},
+		{8, p.shutdowns, c.shutDown},
 		{3, p.detach, c.toggleSpace},
 		{2, p.abandon, c.abandonSpace},
 		{2, p.slow, c.partition},
@@ -93,7 +94,7 @@ func (c *cluster) cutOneWay() {
 }
 
 // chooseExit returns a way to stop n, or false if a careful operator would not stop it now. Unless
-// the profile is lossy, no node is closed while it has the only copy of a write.
+// the profile is lossy, no node crashes while it has the only copy of a write.
 func (c *cluster) chooseExit(n *node, returns bool) (exit, bool) {
 	c.observe()
 	how, near := oneOf(c.dice, byLeave, byClose, byCrash), c.neighbors(n.machine)
@@ -105,14 +106,14 @@ func (c *cluster) chooseExit(n *node, returns bool) (exit, bool) {
 	switch {
 	case len(c.running) == 1:
 		return how, false
-	case returns && n.machine.dir != "", c.profile.lossy && how != byLeave:
+	case returns && n.machine.dir != "", c.profile.lossy:
 		return how, true
 	case c.profile.slow && how == byLeave && len(near) > 0:
 		return how, true
 	case len(near) == 0 || slices.ContainsFunc(near, func(other *node) bool { return !other.Status().Synced }):
 		return how, false
 	default:
-		return how, how == byLeave || len(c.heldOnlyBy(n, machinesOf(near))) == 0
+		return how, how != byCrash || len(c.heldOnlyBy(n, machinesOf(near))) == 0
 	}
 }
 
@@ -146,7 +147,7 @@ func (c *cluster) restartAny() {
 
 // scale adds a node next to a running one, or removes a node for good.
 func (c *cluster) scale() {
-	const addPercent, retirePercent = 50, 50
+	const addPercent, decommissionPercent, retirePercent = 50, 50, 50
 	n, size := c.anyNode(), len(c.running)+len(c.down)
 	if size < minNodes || size < maxNodes && c.dice.percent(addPercent) {
 		c.start(c.newMachine("", n.machine.side))
@@ -156,8 +157,12 @@ func (c *cluster) scale() {
 	if !ok {
 		return
 	}
+	isAnnounced := how == byLeave
+	if isAnnounced && c.dice.percent(decommissionPercent) {
+		how = byDecommission
+	}
 	c.stop(n, how, false)
-	if near := c.neighbors(n.machine); how != byLeave && len(near) > 0 && c.dice.percent(retirePercent) {
+	if near := c.neighbors(n.machine); !isAnnounced && len(near) > 0 && c.dice.percent(retirePercent) {
 		c.driver.sleep(detectAfter + time.Second)
 		c.retire(near[0], n.machine)
 	}

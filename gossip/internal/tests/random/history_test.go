@@ -68,7 +68,8 @@ type write struct {
 	at      time.Time
 
 	confirmed   bool // Confirm returned nil for it
-	holdersLost bool // every node that was known to hold it lost its state
+	isExposed   bool // a node that may have held it had an accident; see judgeStop
+	holdersLost bool // every node that was known to hold it lost its state, and the loss is allowed
 }
 
 // tombstoneTime returns the time from which the write may leave nothing but a tombstone for its

@@ -21,6 +21,7 @@ type hooks struct {
 	confirm    func(*gossip.Node, context.Context, gossip.Copies) error
 	await      func(*gossip.Node, context.Context, ...string) error
 	leave      func(*gossip.Node, context.Context) error
+	close      func(*gossip.Node) error
 	synced     func(*gossip.Node, context.Context) error
 	drain      func(*gossip.Node, context.Context) error
 	join       func(*gossip.Node, context.Context, ...string) (int, error)
@@ -38,6 +39,9 @@ func (h hooks) withDefaults() hooks {
 	}
 	if h.leave == nil {
 		h.leave = (*gossip.Node).Leave
+	}
+	if h.close == nil {
+		h.close = (*gossip.Node).Close
 	}
 	if h.synced == nil {
 		h.synced = (*gossip.Node).Synced
@@ -99,6 +103,9 @@ func TestPlantedBugs(t *testing.T) {
 	restarts.restarts, restarts.rounds, merge.merge = true, 6, true
 	slow := restarts
 	slow.slow = true
+	shutdowns := calm("set")
+	shutdowns.shutdowns = true
+	shutdowns.dirs = []int{30}
 	noDeps := restarts
 	noDeps.space = &space{name: "thread", open: newThreadWithoutDeps}
 
@@ -162,6 +169,12 @@ func TestPlantedBugs(t *testing.T) {
 		}},
 		{"Leave hands off nothing", restarts, falseLeave, hooks{
 			leave: func(n *gossip.Node, _ context.Context) error { return fixture.Crash(n) },
+		}},
+		{"Close hides a loss", shutdowns, silentLoss, hooks{close: fixture.Crash}},
+		{"the last Leave fails", shutdowns, callFailed, hooks{
+			leave: func(n *gossip.Node, ctx context.Context) error {
+				return errors.Join(n.Leave(ctx), gossip.ErrNotHandedOver)
+			},
 		}},
 		{"Leave reports a false loss", slow, falseLoss, hooks{
 			leave: func(n *gossip.Node, ctx context.Context) error {

@@ -6,19 +6,20 @@ import "testing"
 
 // A profile selects the faults of a run.
 type profile struct {
-	name     string
-	long     bool  // faults outlast Config.RemoveAfter
-	dirs     []int // choices for the percentage of nodes that have Config.Dir
-	cuts     bool  // partitions and one-way cuts
-	restarts bool
-	scale    bool // nodes are added and removed
-	detach   bool // nodes detach spaces for a while, and attach them late
-	retire   bool // an operator retires nodes that are down or cut off, and they return
-	lossy    bool // a crash may lose writes that no other node has
-	relays   bool // some nodes never attach some spaces
-	abandon  bool // all nodes stop attaching a space
-	merge    bool // the cluster begins as two, whose past nodes had the same names
-	slow     bool // transfers and repairs outlast the library's timeouts
+	name      string
+	long      bool  // faults outlast Config.RemoveAfter
+	dirs      []int // choices for the percentage of nodes that have Config.Dir
+	cuts      bool  // partitions and one-way cuts
+	restarts  bool
+	scale     bool // nodes are added and removed
+	detach    bool // nodes detach spaces for a while, and attach them late
+	retire    bool // an operator retires nodes that are down or cut off, and they return
+	lossy     bool // a stop may lose writes that no other node has
+	relays    bool // some nodes never attach some spaces
+	abandon   bool // all nodes stop attaching a space
+	merge     bool // the cluster begins as two, whose past nodes had the same names
+	slow      bool // transfers and repairs outlast the library's timeouts
+	shutdowns bool // all nodes stop, and start again
 
 	rounds int    // number of faults, from the flag -rounds
 	space  *space // the only one; by default, the seed chooses some
@@ -42,6 +43,7 @@ var profiles = []profile{
 	{name: "relays", long: true, dirs: someDirs, cuts: true, restarts: true, scale: true, relays: true},
 	{name: "abandon", long: true, dirs: someDirs, cuts: true, restarts: true, abandon: true},
 	{name: "merge", long: true, dirs: someDirs, cuts: true, restarts: true, merge: true},
+	{name: "shutdowns", long: true, dirs: []int{0, 30, 30, 60, 100}, cuts: true, shutdowns: true},
 	{name: "slow", long: true, dirs: someDirs, restarts: true, scale: true, slow: true},
 }
 

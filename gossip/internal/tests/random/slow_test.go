@@ -106,7 +106,7 @@ func (c *cluster) writeDuring(timeout time.Duration, call func(context.Context) 
 
 // leaveSlowly is like leave, but the other nodes keep writing, and need not be ready. As long as n can reach
 // one of them, any reported loss is wrong: either nothing was lost, or Leave gave up too soon.
-func (c *cluster) leaveSlowly(n *node) (handedOff bool) {
+func (c *cluster) leaveSlowly(n *node) (result error) {
 	const drainPercent = 50
 	if c.dice.percent(drainPercent) {
 		drain := func(ctx context.Context) error { return c.hooks.drain(n.Node, ctx) }
@@ -117,16 +117,15 @@ func (c *cluster) leaveSlowly(n *node) (handedOff bool) {
 	had := c.writesOf(n)
 	leave := func(ctx context.Context) error { return c.hooks.leave(n.Node, ctx) }
 	c.writeDuring(slowTimeout, leave, func(err error) {
-		c.report.tracef("Leave on %v: %v", n, err)
+		result = err
 		if err != nil && len(c.neighbors(n.machine)) > 0 {
 			c.report.fail(falseLoss, "Leave on %v: %v", n, err)
 		}
-		handedOff = err == nil && n.machine.dir == ""
-		if handedOff {
+		if err == nil && n.machine.dir == "" {
 			c.checkHandoff(n, had)
 		}
 	})
-	return handedOff
+	return result
 }
 
 func (c *cluster) checkDrain(n *node, err error) {

@@ -33,7 +33,8 @@ const (
 // A setup holds the choices that every user must make.
 type setup struct {
 	size       int
-	stored     bool // servers have Config.Dir
+	stored     bool // all servers have Config.Dir
+	someStored byte // otherwise, machine i has one if bit i%8 is set
 	hasService bool // the only seed is a name for all running servers; see ordinary_seeds_test.go
 	autoscaled bool // each process has a new name
 }
@@ -85,6 +86,7 @@ type server struct {
 	data    model.Map[string]
 	log     fixture.Log
 	cancel  context.CancelFunc // interrupts Start and Synced
+	stopErr error              // the result of the call that stopped it
 
 	hasResolved bool // DNS has worked at some time since it started
 	isAtLimit   bool // see avoidLimits
@@ -180,17 +182,22 @@ func (d *deployment) call(timeout time.Duration, f func(context.Context) error) 
 // wait lets time pass, and handles the results of background calls as they arrive.
 func (d *deployment) wait(duration time.Duration) {
 	for range max(duration/time.Second, 1) {
-		for step := time.After(time.Second); step != nil; {
-			d.avoidLimits()
-			select {
-			case handle := <-d.results:
-				d.pending--
-				handle()
-			case <-step:
-				step = nil
-			}
-		}
+		d.pass(time.Second)
 		d.onStep()
+	}
+}
+
+// pass is like wait, but takes any duration, and the client makes no calls.
+func (d *deployment) pass(duration time.Duration) {
+	for end := time.After(duration); end != nil; {
+		d.avoidLimits()
+		select {
+		case handle := <-d.results:
+			d.pending--
+			handle()
+		case <-end:
+			end = nil
+		}
 	}
 }
 
@@ -226,7 +233,7 @@ func (d *deployment) reaches(a, b *server) bool {
 // addMachine adds a machine on one side of the partition, if there is one.
 func (d *deployment) addMachine(isCutOff bool) *machine {
 	m := &machine{name: fmt.Sprint("n", len(d.machines)), addr: d.net.newAddr()}
-	if d.stored {
+	if d.stored || d.someStored&(1<<(len(d.machines)%8)) != 0 {
 		m.dir = filepath.Join(d.dir, m.name)
 	}
 	d.machines = append(d.machines, m)
@@ -347,7 +354,7 @@ func (d *deployment) onStarted(ctx context.Context, s *server, node *gossip.Node
 			if err == nil && s.phase == starting {
 				s.phase = serving
 				d.oracle.onSynced(s)
-				s.machine.hasData = d.stored
+				s.machine.hasData = s.machine.dir != ""
 			}
 		}
 	})
@@ -370,8 +377,18 @@ func (d *deployment) crash(s *server, unplug bool) {
 		s.host.killed = true
 		s.host.unplugged = unplug
 	})
-	d.onStopped(s, false)
+	d.onStopped(s, byCrash, nil)
 }
+
+// An exit is a way to stop a server.
+type exit string
+
+const (
+	byLeave        exit = "Leave"
+	byClose        exit = "Close"
+	byDecommission exit = "Decommission"
+	byCrash        exit = "a crash"
+)
 
 // leave stops servers as on SIGTERM, all at the same time, and waits for them. A server whose
 // machine is gone also gives up its directory.
@@ -381,37 +398,68 @@ func (d *deployment) leave(servers ...*server) {
 	}
 
 	for _, s := range servers {
-		if s.phase == stopped {
-			continue
+		if s.machine.gone && s.machine.dir != "" {
+			d.beginStop(s, byDecommission)
+		} else {
+			d.beginStop(s, byLeave)
 		}
-		stop := s.node.Leave
-		if s.machine.gone && d.stored {
-			stop = s.node.Decommission
-		}
-		d.history.notef("%s leaves (for good: %t)", s, s.machine.gone)
-		s.phase = leaving
-		d.background(func() func() {
-			ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
-			defer cancel()
-			err := stop(ctx)
-			return func() {
-				d.history.notef("%s has left: %v", s, err)
-				d.onStopped(s, err == nil)
-			}
-		})
+	}
+	d.awaitStops()
+}
+
+// beginStop makes a call that stops a server, and does not wait for it.
+func (d *deployment) beginStop(s *server, how exit) {
+	d.awaitStart(s)
+	if s.phase == stopped {
+		return
 	}
 
-	if !d.waitUntil(2*leaveTimeout, func() bool { return len(d.in(leaving)) == 0 }) {
+	d.history.notef("%s calls %s (for good: %t)", s, how, s.machine.gone)
+	s.phase = leaving
+	d.background(func() func() {
+		last, err := s.stop(how)
+		return func() {
+			d.history.notef("%s of %s returns %v", last, s, err)
+			d.onStopped(s, last, err)
+		}
+	})
+}
+
+// stop stops the node, and returns the last call that it made, with its result. If Decommission
+// leaves the node running, stop calls Leave, as the manual advises.
+func (s *server) stop(how exit) (exit, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
+	defer cancel()
+
+	switch how {
+	case byClose:
+		return how, s.node.Close()
+	case byDecommission:
+		err := s.node.Decommission(ctx)
+		if s.node.Err() == nil {
+			return s.stop(byLeave)
+		}
+		return how, err
+	}
+	return how, s.node.Leave(ctx)
+}
+
+func (d *deployment) awaitStops() {
+	if !d.waitUntil(3*leaveTimeout, func() bool { return len(d.in(leaving)) == 0 }) {
 		d.oracle.failf(failedCall, "%v are still leaving", d.in(leaving))
 	}
 }
 
-func (d *deployment) onStopped(s *server, hasLeft bool) {
+func (d *deployment) onStopped(s *server, how exit, err error) {
 	s.cancel()
 	_ = s.node.Close() // it may have stopped already
 	s.phase = stopped
+	s.stopErr = err
+	if how == byDecommission {
+		s.machine.gone = true
+	}
 	d.updateDNS()
-	d.oracle.onStopped(s, hasLeft)
+	d.oracle.onStopped(s, how, err)
 }
 
 // awaitSync waits for the sync of servers, as an orchestrator waits for readiness. It reports
@@ -425,7 +473,7 @@ func (d *deployment) awaitSync(servers ...*server) bool {
 
 // successorOf returns the machine for the process that replaces a stopped one.
 func (d *deployment) successorOf(m *machine) *machine {
-	if !d.autoscaled {
+	if !d.autoscaled && !m.gone {
 		return m
 	}
 	m.gone = true

@@ -3,6 +3,7 @@
 package random
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -18,7 +19,8 @@ import (
 const (
 	lostWrite    rule = "lost write"
 	lostDelete   rule = "lost delete"
-	lostHandoff  rule = "lost handoff"
+	silentLoss   rule = "silent loss"
+	falseLoss    rule = "false report of a loss"
 	falseSync    rule = "false sync"
 	falseAwait   rule = "false Await"
 	falseConfirm rule = "false Confirm"
@@ -37,6 +39,7 @@ type island struct{ founder *server }
 type entry struct {
 	isSettled bool // all servers have agreed since the write
 	mayBeLost bool // all servers that showed the key have lost their state
+	isExposed bool // since all servers last agreed, one that showed the key had an accident; see discard
 
 	// The client follows each delete with a write of a receipt, on the same server. So a cluster
 	// that has the receipt has received the delete.
@@ -96,36 +99,57 @@ func (o *outcomes) onSynced(s *server) {
 	o.d.history.notef("%s is synced, and founds an island", s)
 }
 
-// onStopped accounts for the state of a server that has stopped. hasLeft reports whether Leave or
-// Decommission returned nil.
-func (o *outcomes) onStopped(s *server, hasLeft bool) {
-	d := o.d
-	others := d.in(starting, serving, leaving)
-	isApart := func(other *server) bool { return !d.reaches(s, other) || other.island != s.island }
-	s.left = hasLeft && !slices.ContainsFunc(others, isApart)
+// onStopped accounts for the state of a server that has stopped, and judges the result of its stop.
+func (o *outcomes) onStopped(s *server, how exit, err error) {
+	m := s.machine
+	isApart := func(other *server) bool { return !o.d.reaches(s, other) || other.island != s.island }
+	hasLeft := err == nil && (how == byLeave || how == byDecommission)
+	s.left = hasLeft && !slices.ContainsFunc(o.d.in(starting, serving, leaving), isApart)
 
-	o.disks[s.machine] = maps.Collect(s.data.All())
-	if !d.stored || s.machine.gone {
-		hasReceiver := slices.ContainsFunc(d.in(serving), func(other *server) bool { return !isApart(other) })
-		o.discard(s.machine, hasLeft && hasReceiver)
+	o.disks[m] = maps.Collect(s.data.All())
+	if m.dir != "" && !m.gone {
+		return
 	}
+
+	reportsLoss := errors.Is(err, gossip.ErrNotHandedOver) || errors.Is(err, gossip.ErrNotDurable)
+	losesDisk := m.dir != "" && how != byDecommission
+	o.discard(m, how == byCrash || losesDisk || reportsLoss)
 }
 
-// discard accounts for the loss of a stopped machine's state.
-func (o *outcomes) discard(m *machine, wasHandedOff bool) {
+// discard accounts for the loss of a stopped machine's state. An accident is a crash, the loss of a
+// disk, or a stop that reported a loss. The last copy of a key may go only after an accident of a
+// machine that had the key, or with a cluster that nothing outlives.
+func (o *outcomes) discard(m *machine, isAccident bool) {
 	shown := o.disks[m]
 	delete(o.disks, m)
 	running := o.d.in(starting, serving, leaving)
+	survivor := o.survivor()
 	for key := range shown {
 		e := o.entries[key]
-		if e == nil || e.isDeleted || e.mayBeLost || o.hasCopy(running, key) {
+		if e == nil || e.isDeleted || e.mayBeLost {
 			continue
 		}
-		if wasHandedOff {
-			o.failf(lostHandoff, "%s has left without an error, but no other server has %s", m.name, key)
+
+		e.isExposed = e.isExposed || isAccident
+		if o.hasCopy(running, key) {
+			continue
+		}
+		if !e.isExposed && survivor != nil {
+			o.failf(silentLoss, "%s had the last copy of %s, and %s outlives it, but no stop has reported the loss", m.name, key, survivor.name)
 		}
 		e.mayBeLost = true
 	}
+}
+
+// survivor returns a machine on which the cluster lives on, or nil if there is none.
+func (o *outcomes) survivor() *machine {
+	for _, m := range o.d.machines {
+		isStaying := m.server != nil && m.server.phase == serving
+		if isStaying || (m.hasData && !m.gone) {
+			return m
+		}
+	}
+	return nil
 }
 
 func (o *outcomes) hasCopy(running []*server, key string) bool {
@@ -302,6 +326,7 @@ func (o *outcomes) endOutage() {
 	}
 	for _, e := range o.entries {
 		e.isSettled = true
+		e.isExposed = false
 	}
 	clear(o.disks)
 	o.bothCollected = false

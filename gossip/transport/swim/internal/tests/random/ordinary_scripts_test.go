@@ -29,6 +29,7 @@ var ordinaryScripts = []struct {
 	{"both sides collect", setup{size: 16, hasService: true}, playMerge},
 	{"dead voter after both collect", setup{size: 3, hasService: true}, playBlockedMerge},
 	{"server leaves for weeks", setup{size: 3, stored: true}, playWeeksAway},
+	{"shutdowns with one directory", setup{size: 4, someStored: 1, hasService: true}, playShutdowns},
 }
 
 // playRollout returns a script that tries to replace all servers with a bad release. The data must
@@ -179,6 +180,13 @@ func playWeeksAway(op *operator) {
 	op.endAbsence()
 }
 
+// The cluster shuts down repeatedly. Most servers are in memory, so they must rely on the stored one.
+func playShutdowns(op *operator) {
+	for range 6 {
+		op.playShutdown()
+	}
+}
+
 const blockedWarning = "Confirm and Await must wait"
 
 // mergeWithout crashes servers for good, and then ends the partition.
@@ -186,7 +194,7 @@ func (op *operator) mergeWithout(dead ...*server) {
 	for _, s := range dead {
 		op.crash(s, true)
 		s.machine.gone = true
-		op.oracle.discard(s.machine, false)
+		op.oracle.discard(s.machine, true)
 	}
 	op.wait(time.Minute)
 	op.heal()
