@@ -26,7 +26,7 @@ import (
 func (n *Node) isStoredSafely() bool { return n.store.OnDisk() && n.store.Err() == nil }
 
 // isSafeElsewhere reports whether other nodes have acknowledged the data in a scope: members that
-// are staying, members with directories, or the other ends of streams.
+// are staying, or nodes with directories.
 func (n *Node) isSafeElsewhere(scope engine.Scope) bool {
 	e := n.core.Lock()
 	defer n.core.Unlock()
@@ -38,6 +38,14 @@ func (n *Node) isKept(scope engine.Scope) bool {
 	e := n.core.Lock()
 	defer n.core.Unlock()
 	return e.IsKept(scope)
+}
+
+// isDelivered is like isKept, but also counts the other ends of streams that are only in memory.
+// Such a node may rely on this one in turn, so it cannot stand in for this node's own members.
+func (n *Node) isDelivered(scope engine.Scope) bool {
+	e := n.core.Lock()
+	defer n.core.Unlock()
+	return e.IsDelivered(scope)
 }
 
 func (n *Node) hasStoredMember() bool {
@@ -62,6 +70,8 @@ func (n *Node) streamPeers() []string {
 type endTerms struct {
 	hasData   func(member string) bool    // it has acknowledged the data, so it may outlive this node
 	hasExited func(transport.Member) bool // its process has ended, although it has not left
+
+	isDelivered bool // the nodes beyond a stream may outlive this one; see Node.isDelivered
 }
 
 // errMayReturn describes a member that is not running, but in whose directory the cluster may live on.
@@ -106,16 +116,22 @@ func (n *Node) checkEnd(terms endTerms) error {
 	return stopped
 }
 
+// checkEndForLeave is checkEnd for a node that accounts for all of its data.
+func (n *Node) checkEndForLeave() error {
+	return n.checkEnd(endTerms{isDelivered: n.isDelivered(engine.AllData)})
+}
+
 // checkEndOf returns nil if a member is known to end along with this node.
 func (n *Node) checkEndOf(m transport.Member, terms endTerms) error {
-	if terms.hasData != nil && terms.hasData(m.Name) {
+	fate := n.fateOf(m.Name)
+	isBeyondStream := !m.Live() && !fate.IsMember && n.streams.HasHadPeers()
+	if (isBeyondStream && terms.isDelivered) || (terms.hasData != nil && terms.hasData(m.Name)) {
 		return nil
 	}
 
 	// A live member that seems retired may be a new process.
-	fate := n.fateOf(m.Name)
 	hasLeft := m.State == transport.Left || (fate.IsRetired && (fate.HasStopped || !m.Live()))
-	hasStopped := hasLeft || (m.Live() && fate.IsLeaving) || (terms.hasExited != nil && terms.hasExited(m))
+	hasStopped := hasLeft || (m.Live() && fate.IsEnding) || (terms.hasExited != nil && terms.hasExited(m))
 
 	switch {
 	case hasStopped && fate.IsInMemory:
@@ -126,25 +142,26 @@ func (n *Node) checkEndOf(m transport.Member, terms endTerms) error {
 		return fmt.Errorf("member %q is listed as live, but has not acknowledged the data: "+
 			"check the connection to it, or give Leave more time", m.Name)
 	}
-	return fmt.Errorf("member %q is unreachable, and may be running without the data: "+
+	return fmt.Errorf("node %q is unreachable, and may be running without the data: "+
 		"stop this node while that one is reachable, or first call Retire if it is gone for good", m.Name)
 }
 
 // checkAllKnown returns an error if the cluster may have members that this node does not know.
 func (n *Node) checkAllKnown() error {
-	hasHadMembers := n.core.Lock().HasHadMembers()
+	e := n.core.Lock()
+	hasHadMembers, knowsMembership := e.HasHadMembers(), e.KnowsMembership()
 	n.core.Unlock()
-	isSynced := n.startup.IsSynced()
+	knowsCluster := knowsMembership || n.startup.IsSynced()
 
 	// Once a node has synced with members, it expects the seeds of those that have left to fail.
 	for _, f := range n.transport.FailedSeeds() {
-		if f.Foreign || !hasHadMembers || !isSynced {
+		if f.Foreign || !hasHadMembers || !knowsCluster {
 			return fmt.Errorf("a seed may lead to members that lack the data, so correct it or remove it: %v", f)
 		}
 	}
 
 	switch {
-	case !isSynced:
+	case !knowsCluster:
 		return errors.New("the node may not know all members yet: wait for Synced before you stop it")
 	case !n.ownMember().Self || n.transport.Err() != nil:
 		return errors.New("the node has stopped, and no longer knows its members")
@@ -152,9 +169,10 @@ func (n *Node) checkAllKnown() error {
 	return nil
 }
 
-// checkStreams returns an error if the cluster may live on at the other end of a stream.
-func (n *Node) checkStreams() error {
-	if !n.streams.HasHadPeers() {
+// checkStreams returns an error if the cluster may live on at the other end of a stream, without
+// the data in a scope.
+func (n *Node) checkStreams(scope engine.Scope) error {
+	if !n.streams.HasHadPeers() || n.isDelivered(scope) {
 		return nil
 	}
 
@@ -170,18 +188,11 @@ func (n *Node) checkStreams() error {
 	return fmt.Errorf("%s has not acknowledged the data: call Sync before you stop this node", peer)
 }
 
-// checkDelivered is like checkStreams, but returns nil if other nodes keep all data.
-func (n *Node) checkDelivered() error {
-	if n.isKept(engine.AllData) {
-		return nil
-	}
-	return n.checkStreams()
-}
-
 // sendFarewell gives the members the evidence that this node has stopped. keepsDir is false if the
 // caller will erase the node's directory.
 func (n *Node) sendFarewell(keepsDir bool) {
 	keepsDir = keepsDir && n.store.OnDisk()
+	n.flushMembers()
 
 	// The only error is ErrClosed, and a closed node has no members.
 	_ = n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {

@@ -23,6 +23,9 @@ type evidence struct {
 	tracked []*peerRecord          // the records that have versions
 	pruneAt int                    // the number of records at which the obsolete ones are dropped
 
+	isEnding        bool // see Engine.CommitToStop
+	knowsMembership bool // see Engine.KnowsMembership
+
 	// The data for which other nodes rely on this one; see OwedData.
 	owed    *vector.Vector // this node's vector when a stopping peer last contacted it, or nil
 	owesAll bool           // it has received updates from the other end of a stream
@@ -38,13 +41,13 @@ const (
 
 // A peerRecord holds the evidence about the latest incarnation of a peer.
 type peerRecord struct {
-	id             clock.Replica
-	storage        message.Storage
-	isMember       bool // membership has listed it
-	isStreamPeer   bool // it has been reached over a stream, and is no member
-	isLeaving      bool // it is handing off
-	keepsDirectory bool // it has said so while it was leaving
-	hasStopped     bool // it has sent a farewell
+	id           clock.Replica
+	storage      message.Storage
+	isMember     bool // membership has listed it
+	isStreamPeer bool // it has been reached over a stream, and is no member
+	isLeaving    bool // it is handing off
+	isEnding     bool // it has said that it will not resume, and whether it will keep a directory
+	hasStopped   bool // it has sent a farewell
 
 	versions *peerVersions // nil unless the record is tracked
 	heardAt  time.Time     // the time of its latest message, if the record is tracked
@@ -73,14 +76,15 @@ func (r *peerRecord) observeFlags(m *message.Message) {
 		r.isLeaving = m.Leaving
 	}
 	r.storage = cmp.Or(m.Storage(), r.storage)
-	r.keepsDirectory = r.keepsDirectory || (m.Leaving && m.Storage() == message.OnDisk)
+	r.isEnding = r.isEnding || (m.Leaving && m.Storage() != 0)
 	r.hasStopped = r.hasStopped || m.IsFarewell()
 }
 
 // acceptsVersions reports whether the versions that the peer shows now are evidence. A member's
 // handoff omits what it receives meanwhile, and it may be about to discard its directory.
 func (r *peerRecord) acceptsVersions() bool {
-	return r.versions != nil && (!r.isLeaving || r.keepsDirectory || r.isStreamPeer)
+	mayDiscard := r.isLeaving && !r.isEnding && r.storage != message.InMemory
+	return r.versions != nil && (!mayDiscard || r.isStreamPeer)
 }
 
 // isBehind reports whether the peer may lack a delete of a replica that was collected here.
@@ -189,6 +193,7 @@ func (e *Engine) pruneEvidence(now time.Time) {
 // replaced the one that stopped.
 func (ev *evidence) observeReturn(p *peer) {
 	if r := ev.records[p.name]; r != nil {
+		r.isEnding = false
 		r.hasStopped = false
 		r.observeRole(p)
 	}
@@ -202,6 +207,10 @@ func (ev *evidence) hasStopped(node string) bool {
 
 // observeKeptVector records the whole vector in a SYN or ACK, if its sender is tracked.
 func (e *Engine) observeKeptVector(p *peer, m *message.Message, theirs *vector.Vector) {
+	if m.Kind == message.Ack && !m.Starting && !p.isStreamPeer() && !e.evidence.knowsMembership {
+		e.evidence.knowsMembership = e.voters.hasSameMembership(m)
+	}
+
 	r := e.evidence.records[p.name]
 	if r == nil || !r.acceptsVersions() || r.id != m.From || e.state.IsRetired(m.From) {
 		return // the vector of a retired sender has been removed from its message

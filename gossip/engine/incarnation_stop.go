@@ -47,7 +47,9 @@ func (e *Engine) includesPrunings(s Scope) bool {
 func (e *Engine) isCoveredBy(s Scope, isChosen func(*peerRecord) bool) bool {
 	var holders []*peerVersions
 	for _, r := range e.evidence.tracked {
-		if isChosen(r) && !r.mayLackDeletes && !e.isGoneForGood(r.id) {
+		// A server that has retired has handed off what it acknowledged.
+		isGone := !r.isStreamPeer && e.isGoneForGood(r.id)
+		if isChosen(r) && !r.mayLackDeletes && !isGone {
 			holders = append(holders, r.versions)
 		}
 	}
@@ -70,14 +72,20 @@ func (e *Engine) isGoneForGood(id clock.Replica) bool {
 	return e.state.IsRetired(id) && !e.IsParked(id.Node)
 }
 
-// IsKept reports whether members with directories, or the other ends of streams, have acknowledged
-// the data in a scope. They need not be running. It is true if there is no such data.
-func (e *Engine) IsKept(s Scope) bool {
-	return e.isCoveredBy(s, func(r *peerRecord) bool {
-		// A node of release 0.14 mentions its directory only when it leaves.
-		hasLeftDirectory := e.IsParked(r.id.Node) && e.state.Retired.Of(r.id.Node).Gone == r.id.Epoch
-		return r.isKeeper() || hasLeftDirectory
-	})
+// IsKept reports whether nodes with directories have acknowledged the data in a scope. They need not
+// be running. It is true if there is no such data.
+func (e *Engine) IsKept(s Scope) bool { return e.isCoveredBy(s, e.hasDirectory) }
+
+// IsDelivered is like [Engine.IsKept], but also counts the other ends of streams that are only in
+// memory.
+func (e *Engine) IsDelivered(s Scope) bool {
+	return e.isCoveredBy(s, func(r *peerRecord) bool { return r.isStreamPeer || e.hasDirectory(r) })
+}
+
+func (e *Engine) hasDirectory(r *peerRecord) bool {
+	// A node of release 0.14 mentions its directory only when it leaves.
+	hasLeftOne := e.IsParked(r.id.Node) && e.state.Retired.Of(r.id.Node).Gone == r.id.Epoch
+	return hasLeftOne || (r.isKeeper() && r.storage == message.OnDisk)
 }
 
 // HasAcknowledged reports whether a member has acknowledged the data in a scope, at any time.
@@ -111,22 +119,24 @@ func (e *Engine) IsHandedOff(s Scope) bool {
 
 // A Fate is what a node knows about the end of another one.
 type Fate struct {
-	// IsLeaving reports whether the node has said, during this node's handoff, that it is leaving too.
-	IsLeaving bool
+	// IsEnding reports whether the node has said that it is stopping, and will not resume.
+	IsEnding bool
 	// HasStopped reports whether it has sent a farewell.
 	HasStopped bool
 	// IsRetired reports whether its latest known incarnation is retired.
 	IsRetired bool
 	// IsInMemory reports whether it is known to have no directory from which it could return.
 	IsInMemory bool
+	// IsMember reports whether it is known to have been a member, rather than a node beyond a stream.
+	IsMember bool
 }
 
 // FateOf returns what this node knows about the end of another one.
 func (e *Engine) FateOf(now time.Time, node string) Fate {
 	r := cmp.Or(e.evidence.records[node], new(peerRecord))
-	f := Fate{HasStopped: r.hasStopped, IsInMemory: r.storage == message.InMemory}
-	if p := e.peers.byName[node]; p != nil {
-		f.IsLeaving = p.handoff.leaving
+	f := Fate{
+		IsEnding: r.isEnding, HasStopped: r.hasStopped, IsInMemory: r.storage == message.InMemory,
+		IsMember: r.isMember || e.voters.isFromMembership(node) || e.IsParked(node),
 	}
 
 	// An incarnation that has never written is in no vector, so every record of an epoch counts. That
@@ -140,29 +150,37 @@ func (e *Engine) FateOf(now time.Time, node string) Fate {
 	if latest == t.Gone || (isParked && latest == t.Gone+1) {
 		f.IsRetired = true
 		f.IsInMemory = !isParked
+		f.IsEnding = f.IsEnding || r.isLeaving // the only sign that a node of release 0.14 gives
 	}
 	return f
 }
 
-// KnowsStorageOfLeavers reports whether each live member that is leaving has said whether it has a
-// directory, or has retired. The ACK in which it says that it is leaving has no room for that.
-func (e *Engine) KnowsStorageOfLeavers() bool {
+// KnowsFatesOfLeavers reports whether each live member that is leaving has retired, or has said that
+// it will not resume. The ACK in which it says that it is leaving has no room for that.
+func (e *Engine) KnowsFatesOfLeavers(now time.Time) bool {
 	return !slices.ContainsFunc(e.peers.alive, func(p *peer) bool {
-		r := e.evidence.records[p.name]
-		hasSaid := r != nil && r.storage != 0
-		return p.handoff.leaving && !p.isStreamPeer() && !hasSaid && !e.HasLeft(p.name)
+		return p.handoff.leaving && !p.isStreamPeer() && !e.FateOf(now, p.name).IsEnding
 	})
 }
 
-// storage returns what this node tells its peers about its directory.
+// KnowsMembership reports whether this node has had the same reports, retirements, and seats as a
+// member that was synced. It then knows of the absent members, even before it is synced itself.
+func (e *Engine) KnowsMembership() bool { return e.evidence.knowsMembership }
+
+// CommitToStop tells the peers that this node will not cancel its handoff. A node with a directory
+// says so only after [Engine.KeepDirectory].
+func (e *Engine) CommitToStop() { e.evidence.isEnding = true }
+
+// storage returns what this node tells its peers about its directory. During a handoff, it says
+// nothing until it is sure to stop, because it may resume, or discard the directory.
 func (e *Engine) storage() message.Storage {
 	switch {
-	case !e.cfg.Persist:
+	case e.cfg.Persist && (!e.handoff.started || e.collector.keepsDirectory):
+		return message.OnDisk
+	case !e.cfg.Persist && (!e.handoff.started || e.evidence.isEnding):
 		return message.InMemory
-	case e.handoff.started && !e.collector.keepsDirectory:
-		return 0 // it may discard the directory, or resume with it
 	}
-	return message.OnDisk
+	return 0
 }
 
 // FormerMembers returns the sorted names of the members that may outlive this node, although
