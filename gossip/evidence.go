@@ -14,7 +14,7 @@ import (
 // A call that stops a node returns nil only with evidence that no data is lost:
 //
 //   - The node's own directory has its data; see isStoredSafely.
-//   - Other nodes have acknowledged it; see isSafeElsewhere.
+//   - Other nodes have acknowledged it; see isSafeElsewhere and isDelivered.
 //   - The cluster was only in memory, and ends with this node; see checkEnd and checkStreams.
 //
 // Anything that is unknown is thus an error. The calls differ only in the evidence that they accept.
@@ -48,6 +48,12 @@ func (n *Node) isDelivered(scope engine.Scope) bool {
 	return e.IsDelivered(scope)
 }
 
+func (n *Node) hasAcknowledged(peer string, scope engine.Scope) bool {
+	e := n.core.Lock()
+	defer n.core.Unlock()
+	return e.HasAcknowledged(peer, scope)
+}
+
 func (n *Node) hasStoredMember() bool {
 	e := n.core.Lock()
 	defer n.core.Unlock()
@@ -75,7 +81,7 @@ type endTerms struct {
 }
 
 // errMayReturn describes a member that is not running, but in whose directory the cluster may live on.
-var errMayReturn = errors.New("has stopped, and may return with a directory that lacks the data: " +
+var errMayReturn = errors.New("has stopped, and can return with a directory that may lack the data: " +
 	"stop this node while that one runs, or first call Retire if it is gone for good")
 
 // mayRun reports whether a result of checkEnd is about a member that may be running.
@@ -176,16 +182,23 @@ func (n *Node) checkStreams(scope engine.Scope) error {
 		return nil
 	}
 
-	names := n.streamPeers()
-	if len(names) == 1 && n.fateOf(names[0]).HasStopped {
+	// A server that has retired itself may leave a cluster behind, so only Retire on this node counts.
+	all := n.streamPeers()
+	if len(all) == 0 {
+		return errors.New("the other end of a stream has not acknowledged the data: call Sync before you stop this node")
+	}
+	remaining := slices.DeleteFunc(all, n.hasRetired)
+	if len(remaining) == 1 && n.fateOf(remaining[0]).HasStopped {
 		return nil // see sendFarewell
 	}
 
-	peer := "the other end of a stream"
-	if len(names) > 0 {
-		peer = fmt.Sprintf("%q, the other end of a stream,", names[0])
+	for _, name := range remaining {
+		if !n.hasAcknowledged(name, scope) {
+			return fmt.Errorf("%q, the other end of a stream, has not acknowledged the data: "+
+				"call Sync before you stop this node, or Retire if that one is gone for good", name)
+		}
 	}
-	return fmt.Errorf("%s has not acknowledged the data: call Sync before you stop this node", peer)
+	return nil
 }
 
 // sendFarewell gives the members the evidence that this node has stopped. keepsDir is false if the

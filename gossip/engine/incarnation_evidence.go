@@ -80,11 +80,13 @@ func (r *peerRecord) observeFlags(m *message.Message) {
 	r.hasStopped = r.hasStopped || m.IsFarewell()
 }
 
-// acceptsVersions reports whether the versions that the peer shows now are evidence. A member's
-// handoff omits what it receives meanwhile, and it may be about to discard its directory.
+// acceptsVersions reports whether the versions that the peer acknowledges now are evidence. A
+// handoff omits what the peer receives meanwhile, so those count only if it will keep its directory.
+// A member in memory is exempt, because its versions only show that it lacks nothing.
 func (r *peerRecord) acceptsVersions() bool {
-	mayDiscard := r.isLeaving && !r.isEnding && r.storage != message.InMemory
-	return r.versions != nil && (!mayDiscard || r.isStreamPeer)
+	keepsDirectory := r.isEnding && r.storage == message.OnDisk
+	isMemberInMemory := r.isMember && r.storage == message.InMemory
+	return r.versions != nil && (!r.isLeaving || keepsDirectory || isMemberInMemory)
 }
 
 // isBehind reports whether the peer may lack a delete of a replica that was collected here.
@@ -93,14 +95,15 @@ func (r *peerRecord) isBehind(of *state.Replica) bool {
 }
 
 // observeSender records what a message says about its sender. It returns the sender's record if
-// the versions in the message are evidence. It must precede the other observations of the message.
+// that is tracked. It must precede the other observations of the message.
 func (e *Engine) observeSender(now time.Time, p *peer, m *message.Message) *peerRecord {
 	ev := &e.evidence
 
 	// A stopping member takes this node's next ACK as its evidence. A device takes any receipt. The
 	// retirement is the only sign that a node of release 0.14 always gives.
 	isStopping := m.Leaving || (m.IsInquiry() && len(m.Retired) > 0)
-	isServer := p.isClient() || (p.role == streamPeer && e.voters.hasHadMembers)
+	hasOtherPeers := e.voters.hasHadMembers || len(ev.records) > 1
+	isServer := p.isClient() || (p.role == streamPeer && hasOtherPeers)
 	switch {
 	case isServer && len(m.Batches) > 0:
 		ev.owesAll = true
@@ -128,13 +131,11 @@ func (e *Engine) observeSender(now time.Time, p *peer, m *message.Message) *peer
 	if r.versions == nil && isWorthTracking {
 		ev.track(r)
 	}
-	if r.versions != nil {
-		r.heardAt = now
-	}
-	if !r.acceptsVersions() {
+	if r.versions == nil {
 		return nil
 	}
 
+	r.heardAt = now
 	r.mayLackDeletes = r.mayLackDeletes || m.NeedsResync()
 	return r
 }
@@ -236,9 +237,17 @@ func (e *Engine) observeKeptVersions(r *peerRecord, p *peer, m *message.Message)
 		r.mayLackDeletes = r.mayLackDeletes || r.isBehind(e.state.Lookup(id))
 		r.versions.raise(id, v)
 	}
-	for i := range m.Batches {
-		raise(m.Batches[i].Replica, m.Batches[i].Through)
+
+	// The updates that a server sends are in its cluster, even if it is leaving.
+	if r.isStreamPeer || r.acceptsVersions() {
+		for i := range m.Batches {
+			raise(m.Batches[i].Replica, m.Batches[i].Through)
+		}
 	}
+	if !r.acceptsVersions() {
+		return
+	}
+
 	if m.Kind == message.Fin || m.Kind == message.Push || m.Kind == message.Receipt || m.IsInquiry() {
 		for _, d := range m.Digest.Entries {
 			raise(d.Replica, d.Version)
@@ -268,7 +277,7 @@ func (ev *evidence) observePruning(r *state.Replica) {
 func (d *Delivery) Succeed() {
 	e := d.engine
 	r, p := e.evidence.records[d.peer], e.peers.byName[d.peer]
-	if r == nil || r.versions == nil || p == nil || p.isUpstream() {
+	if r == nil || !r.acceptsVersions() || p == nil || p.isUpstream() {
 		return
 	}
 

@@ -77,8 +77,11 @@ func (e *Engine) isGoneForGood(id clock.Replica) bool {
 func (e *Engine) IsKept(s Scope) bool { return e.isCoveredBy(s, e.hasDirectory) }
 
 // IsDelivered is like [Engine.IsKept], but also counts the other ends of streams that are only in
-// memory.
+// memory, unless another one has a directory. Those may rely on this node in turn.
 func (e *Engine) IsDelivered(s Scope) bool {
+	if slices.ContainsFunc(e.evidence.tracked, func(r *peerRecord) bool { return r.isStreamPeer && e.hasDirectory(r) }) {
+		return e.IsKept(s)
+	}
 	return e.isCoveredBy(s, func(r *peerRecord) bool { return r.isStreamPeer || e.hasDirectory(r) })
 }
 
@@ -88,7 +91,7 @@ func (e *Engine) hasDirectory(r *peerRecord) bool {
 	return hasLeftOne || (r.isKeeper() && r.storage == message.OnDisk)
 }
 
-// HasAcknowledged reports whether a member has acknowledged the data in a scope, at any time.
+// HasAcknowledged reports whether a peer has acknowledged the data in a scope, at any time.
 func (e *Engine) HasAcknowledged(node string, s Scope) bool {
 	return e.isCoveredBy(s, func(r *peerRecord) bool { return r.id.Node == node })
 }
@@ -106,7 +109,7 @@ func (e *Engine) IsHandedOff(s Scope) bool {
 		if r == nil || !r.NeedsHandoff() {
 			continue
 		}
-		acknowledged := en.sent
+		acknowledged := en.acked
 		if r.Floor > 0 {
 			acknowledged = en.held
 		}
@@ -170,6 +173,13 @@ func (e *Engine) KnowsMembership() bool { return e.evidence.knowsMembership }
 // CommitToStop tells the peers that this node will not cancel its handoff. A node with a directory
 // says so only after [Engine.KeepDirectory].
 func (e *Engine) CommitToStop() { e.evidence.isEnding = true }
+
+// saysLeaving reports whether a message to p has Message.Leaving set. The other end of a stream then
+// stops relying on this node, whose handoff omits later updates. That does not apply without members.
+func (e *Engine) saysLeaving(p *peer) bool {
+	isMember := func(p *peer) bool { return !p.isStreamPeer() }
+	return e.handoff.started && (isMember(p) || slices.ContainsFunc(e.peers.alive, isMember))
+}
 
 // storage returns what this node tells its peers about its directory. During a handoff, it says
 // nothing until it is sure to stop, because it may resume, or discard the directory.
@@ -244,12 +254,17 @@ func (e *Engine) HasUnpublishedData() bool {
 	return e.state.Lookup(e.state.Self).DataVersion() > e.incarnation.published || e.hasConflictedWrites()
 }
 
+// farewellCopies is how often a farewell without a retirement is sent. No gossip makes up for its loss.
+const farewellCopies = 2
+
 // SendFarewell tells the live members that this node is stopping for good, and whether it leaves a
 // directory behind. It does nothing after [Engine.Depart], whose retirement travels in a farewell.
 func (e *Engine) SendFarewell(now time.Time, keepsDirectory bool) (out Output) {
 	if !e.IsDeparting() {
 		e.time.Read(now)
-		e.sendFarewells(now, keepsDirectory, &out)
+		for range farewellCopies {
+			e.sendFarewells(now, keepsDirectory, &out)
+		}
 	}
 	return out
 }

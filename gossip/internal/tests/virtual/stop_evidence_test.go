@@ -229,6 +229,27 @@ func TestStopReportsLoss(t *testing.T) {
 		cut()
 		s.wantLoss(errors.Join(s.stop("peer"), s.stop("a")), "disk")
 	}, both...)
+	runShutdown(t, "device writes during the handoff of its server", func(s *shutdown) {
+		s.start("server", "b")
+		s.startDevice("tab")
+		s.connect(s.nodes["tab"].Node, s.nodes["server"].Node, false)
+		fixture.Must(s.t, s.nodes["server"].HandOff(s.t.Context()))
+		s.net.Partition([]string{"b"})
+		s.nodes["tab"].Set(s.t, "k", "v")
+		if err := s.stop("tab"); !errors.Is(err, gossip.ErrNotHandedOver) {
+			s.t.Errorf("got %v, want ErrNotHandedOver", err)
+		}
+	}, both...)
+	runShutdown(t, "relay in memory", func(s *shutdown) {
+		s.start("disk")
+		s.startDevice("relay")
+		s.startDevice("tab")
+		s.connect(s.nodes["disk"].Node, s.nodes["relay"].Node, false)()
+		cut := s.connect(s.nodes["tab"].Node, s.nodes["relay"].Node, false)
+		s.write("tab")
+		cut()
+		s.wantLoss(errors.Join(s.stop("tab"), s.stop("relay")), "disk")
+	}, both...)
 	runShutdown(t, "member is handing off, and stays", func(s *shutdown) {
 		s.start("a", "b")
 		fixture.Must(s.t, s.nodes["b"].HandOff(s.t.Context()))
@@ -364,6 +385,16 @@ func TestStopIsQuiet(t *testing.T) {
 		s.write("tab", "a")
 		fixture.Must(s.t, s.leave("a"))
 		s.stopQuietly("tab")
+	}, both...)
+	runShutdown(t, "other end of a stream was retired", func(s *shutdown) {
+		s.start("server")
+		s.startDevice("tab")
+		cut := s.connect(s.nodes["tab"].Node, s.nodes["server"].Node, false)
+		s.write("tab")
+		cut()
+		fixture.Must(s.t, s.nodes["server"].Retire(s.t.Context(), "tab"))
+		s.write("server")
+		s.stopQuietly("server")
 	}, both...)
 	runShutdown(t, "both ends of a stream", func(s *shutdown) {
 		s.startDevice("x")
