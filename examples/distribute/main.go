@@ -109,7 +109,7 @@ func run(ctx context.Context, cfg gossip.Config, o options) error {
 
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
-	isLast := len(store.Stores()) == 1 && store.Status().Blobs > 0 // Leave reports no error when a cluster ends
+	isLast := len(store.Stores()) == 1 && store.Status().Blobs > 0 // Leave does not report the blobs of the last member
 	left := node.Leave(ctx)
 	if errors.Is(left, blob.ErrLastCopy) && !errors.Is(left, gossip.ErrNotDurable) {
 		isLast, left = true, nil

@@ -327,6 +327,13 @@ func TestStopIsQuiet(t *testing.T) {
 			s.wantQuiet(func() error { return s.stopTogether(names...) })
 		}, both...)
 	}
+	runShutdown(t, "farewell is still in flight", func(s *shutdown) {
+		s.start("a", "b", "disk")
+		s.net.SetLink("disk", "b", memnet.Faults{MinDelay: 20 * time.Millisecond})
+		s.nodes["a"].Set(s.t, "k", "v")
+		fixture.Must(s.t, s.nodes["a"].Confirm(s.t.Context(), gossip.All))
+		s.stopQuietly("a", "disk", "b")
+	}, "Close")
 	runShutdown(t, "groups in turn", func(s *shutdown) {
 		s.start("a", "b")
 		s.joinGroup("a")
