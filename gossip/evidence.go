@@ -205,7 +205,6 @@ func (n *Node) checkStreams(scope engine.Scope) error {
 // caller will erase the node's directory.
 func (n *Node) sendFarewell(keepsDir bool) {
 	keepsDir = keepsDir && n.store.OnDisk()
-	n.flushMembers()
 
 	// The only error is ErrClosed, and a closed node has no members.
 	_ = n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
