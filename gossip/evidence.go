@@ -17,10 +17,10 @@ import (
 //   - Other nodes have acknowledged it; see isSafeElsewhere and isDelivered.
 //   - The cluster was only in memory, and ends with this node; see checkEnd and checkStreams.
 //
-// Anything that is unknown is thus an error. The calls differ only in the evidence that they accept.
-// Decommission accepts no directory of its own, and the end of the cluster only if it has no keys.
-// HandOff accepts only a member that is staying. Close accounts for less data, and has less time to
-// find evidence, so it accepts that of endTerms too.
+// Missing evidence is thus an error. The calls differ only in the evidence that they accept.
+// Decommission does not count the node's own directory, and counts the end of the cluster only if
+// the node has no keys. HandOff accepts only a member that is staying. Close accounts for less
+// data, and has less time to find evidence, so it also accepts the evidence in endTerms.
 
 // isStoredSafely reports whether the node's own directory has its data.
 func (n *Node) isStoredSafely() bool { return n.store.OnDisk() && n.store.Err() == nil }
@@ -74,13 +74,16 @@ func (n *Node) streamPeers() []string {
 
 // endTerms holds further evidence for checkEnd. Each function may be nil.
 type endTerms struct {
-	hasData   func(member string) bool    // it has acknowledged the data, so it may outlive this node
-	hasExited func(transport.Member) bool // its process has ended, although it has not left
+	// hasData reports whether a member has acknowledged the data, and so may outlive this node.
+	hasData func(member string) bool
+	// hasExited reports whether a member's process has ended, although the member has not left.
+	hasExited func(transport.Member) bool
 
-	isDelivered bool // the nodes beyond a stream may outlive this one; see Node.isDelivered
+	// isDelivered allows the nodes beyond a stream to outlive this one; see Node.isDelivered.
+	isDelivered bool
 }
 
-// errMayReturn describes a member that is not running, but in whose directory the cluster may live on.
+// errMayReturn describes a member that has stopped, but may restart from a directory.
 var errMayReturn = errors.New("has stopped, and can return with a directory that may lack the data: " +
 	"stop this node while that one runs, or first call Retire if it is gone for good")
 
@@ -94,7 +97,7 @@ func (n *Node) checkEnd(terms endTerms) error {
 	former := e.FormerMembers(time.Now())
 	n.core.Unlock()
 
-	// A member that is no longer listed is no more known to have stopped than one that has failed.
+	// A member that is no longer listed may still be running, like one that is listed as failed.
 	members := map[string]transport.Member{}
 	for _, name := range former {
 		members[name] = transport.Member{Name: name, State: transport.Failed}
@@ -115,7 +118,8 @@ func (n *Node) checkEnd(terms endTerms) error {
 		}
 	}
 
-	// This follows the members, because a stopped node lists none, and so looks like the last one.
+	// This check comes after the member list was read, because the node may stop meanwhile. A
+	// stopped node lists no members, and so looks like the last one.
 	if err := n.checkAllKnown(); err != nil {
 		return err
 	}
@@ -182,7 +186,8 @@ func (n *Node) checkStreams(scope engine.Scope) error {
 		return nil
 	}
 
-	// A server that has retired itself may leave a cluster behind, so only Retire on this node counts.
+	// A server that has retired itself may leave a cluster behind, so a retirement counts only if
+	// Retire was called on this node.
 	all := n.streamPeers()
 	if len(all) == 0 {
 		return errors.New("the other end of a stream has not acknowledged the data: call Sync before you stop this node")
@@ -211,8 +216,8 @@ func (n *Node) sendFarewell(keepsDir bool) {
 		return e.SendFarewell(now, keepsDir), nil
 	})
 
-	// The other end of a stream stands for its whole cluster, so it may hear of this node's end only
-	// if nothing else is left.
+	// To the other end of a stream, this node represents its whole cluster. So that end gets a
+	// farewell only if no member or directory outlives this node.
 	peers := n.streamPeers()
 	if len(peers) == 1 && !keepsDir && !n.hasPeers() && n.checkEnd(endTerms{}) == nil {
 		_ = n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {

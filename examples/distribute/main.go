@@ -109,7 +109,8 @@ func run(ctx context.Context, cfg gossip.Config, o options) error {
 
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
-	isLast := len(store.Stores()) == 1 && store.Status().Blobs > 0 // Leave does not report the blobs of the last member
+	// Leave does not report the blobs of the last member.
+	isLast := len(store.Stores()) == 1 && store.Status().Blobs > 0
 	left := node.Leave(ctx)
 	if errors.Is(left, blob.ErrLastCopy) && !errors.Is(left, gossip.ErrNotDurable) {
 		isLast, left = true, nil

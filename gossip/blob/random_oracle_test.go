@@ -35,8 +35,8 @@ type pinWrite struct {
 	// can recover the pin.
 	heardBy map[*machine]bool
 
-	// unprotected is set if an injected fault has left only copies on nodes that have never heard of
-	// the pin. Those nodes may delete them.
+	// unprotected is set if an injected fault has left only copies on nodes that have never heard
+	// of the pin. Those nodes may delete them.
 	unprotected bool
 }
 

@@ -13,8 +13,8 @@ import (
 )
 
 // evidence records what a node must know in order to stop safely: which peers have a directory,
-// which have stopped, and which of its data they have. It does so all along, because those peers
-// may be away when the node stops. incarnation_stop.go draws the conclusions.
+// which have stopped, and which of its data they have. It records that continuously, because those
+// peers may be away when the node stops. incarnation_stop.go draws the conclusions.
 //
 // A missing record proves nothing, so forgetting one can cause an error, but never hide a loss.
 type evidence struct {
@@ -27,8 +27,8 @@ type evidence struct {
 	knowsMembership bool // see Engine.KnowsMembership
 
 	// The data for which other nodes rely on this one; see OwedData.
-	owed    *vector.Vector // this node's vector when a stopping peer last contacted it, or nil
-	owesAll bool           // it has received updates from the other end of a stream
+	owed    *vector.Vector // this node's vector at the last call of oweCurrentData, or nil
+	owesAll bool           // it has received updates as a server or relay, over a stream
 }
 
 const (
@@ -72,7 +72,8 @@ func (r *peerRecord) observeRole(p *peer) {
 
 // observeFlags records what a message says about its sender's storage and departure.
 func (r *peerRecord) observeFlags(m *message.Message) {
-	if m.Leaving || m.Kind == message.Syn || m.Kind == message.Ack { // not every other kind has the flag
+	// Only in a SYN or ACK does the absence of the flag show that the sender is staying.
+	if m.Leaving || m.Kind == message.Syn || m.Kind == message.Ack {
 		r.isLeaving = m.Leaving
 	}
 	r.storage = cmp.Or(m.Storage(), r.storage)
@@ -81,8 +82,9 @@ func (r *peerRecord) observeFlags(m *message.Message) {
 }
 
 // acceptsVersions reports whether the versions that the peer acknowledges now are evidence. A
-// handoff omits what the peer receives meanwhile, so those count only if it will keep its directory.
-// A member in memory is exempt, because its versions only show that it lacks nothing.
+// peer's handoff omits the updates that arrive after it has begun, so those count only if the peer
+// will keep its directory. An in-memory member is exempt: its versions show only that it lacks
+// nothing, never that the data is safe with it.
 func (r *peerRecord) acceptsVersions() bool {
 	keepsDirectory := r.isEnding && r.storage == message.OnDisk
 	isMemberInMemory := r.isMember && r.storage == message.InMemory
@@ -99,8 +101,8 @@ func (r *peerRecord) isBehind(of *state.Replica) bool {
 func (e *Engine) observeSender(now time.Time, p *peer, m *message.Message) *peerRecord {
 	ev := &e.evidence
 
-	// A stopping member takes this node's next ACK as its evidence. A device takes any receipt. The
-	// retirement is the only sign that a node of release 0.14 always gives.
+	// A stopping member relies on this node's next ACK, and a device on any receipt. A node of
+	// release 0.14 may show that it is stopping only by sending its retirement.
 	isStopping := m.Leaving || (m.IsInquiry() && len(m.Retired) > 0)
 	hasOtherPeers := e.voters.hasHadMembers || len(ev.records) > 1
 	isServer := p.isClient() || (p.role == streamPeer && hasOtherPeers)
@@ -190,8 +192,8 @@ func (e *Engine) pruneEvidence(now time.Time) {
 	ev.pruneAt = 2 * len(ev.records)
 }
 
-// observeReturn is called when a peer becomes live. A new process may have
-// replaced the one that stopped.
+// observeReturn forgets that a peer has stopped. It is called when the peer becomes live, because a
+// new process may have replaced the old one.
 func (ev *evidence) observeReturn(p *peer) {
 	if r := ev.records[p.name]; r != nil {
 		r.isEnding = false
@@ -265,8 +267,9 @@ func (e *Engine) showsAllDeletes(p *peer, m *message.Message) bool {
 	return m.SaysCurrent() && (m.RetiredSum == e.recovery.retiredSum(p) || !e.state.Retired.AnyPruned())
 }
 
-// observePruning is called before a replica is pruned, and its versions stop counting. r is nil if
-// this node may have missed some of the replica's updates.
+// observePruning marks the peers that may lack data of a replica. It is called just before the
+// replica is pruned, after which its versions no longer count. r is nil if this node may have
+// missed some of the replica's updates.
 func (ev *evidence) observePruning(r *state.Replica) {
 	for _, t := range ev.tracked {
 		t.mayLackDeletes = t.mayLackDeletes || r == nil || t.versions.of(r.ID) < r.DataVersion()

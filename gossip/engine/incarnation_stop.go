@@ -19,8 +19,8 @@ const (
 	AllData Scope = iota
 
 	// OwedData is the node's own writes, and the data for which other nodes may have relied on it:
-	// those that it has acknowledged while they were stopping, and the other ends of its streams.
-	// Every write is thus owed by some running node, until a stop has accounted for it.
+	// members that contacted it while they were stopping, and the other ends of its streams. The
+	// responsibility for a write thus passes from a stopping node to the members that it contacts.
 	OwedData
 )
 
@@ -72,12 +72,12 @@ func (e *Engine) isGoneForGood(id clock.Replica) bool {
 	return e.state.IsRetired(id) && !e.IsParked(id.Node)
 }
 
-// IsKept reports whether nodes with directories have acknowledged the data in a scope. They need not
-// be running. It is true if there is no such data.
+// IsKept reports whether nodes with directories have acknowledged the data in a scope. They need
+// not be running. It is true if there is no such data.
 func (e *Engine) IsKept(s Scope) bool { return e.isCoveredBy(s, e.hasDirectory) }
 
 // IsDelivered is like [Engine.IsKept], but also counts the other ends of streams that are only in
-// memory, unless another one has a directory. Those may rely on this node in turn.
+// memory, unless some stream peer has a directory. An in-memory end may rely on this node in turn.
 func (e *Engine) IsDelivered(s Scope) bool {
 	if slices.ContainsFunc(e.evidence.tracked, func(r *peerRecord) bool { return r.isStreamPeer && e.hasDirectory(r) }) {
 		return e.IsKept(s)
@@ -130,7 +130,8 @@ type Fate struct {
 	IsRetired bool
 	// IsInMemory reports whether it is known to have no directory from which it could return.
 	IsInMemory bool
-	// IsMember reports whether it is known to have been a member, rather than a node beyond a stream.
+	// IsMember reports whether it is known to have been a member, rather than a node beyond a
+	// stream.
 	IsMember bool
 }
 
@@ -142,8 +143,8 @@ func (e *Engine) FateOf(now time.Time, node string) Fate {
 		IsMember: r.isMember || e.voters.isFromMembership(node) || e.IsParked(node),
 	}
 
-	// An incarnation that has never written is in no vector, so every record of an epoch counts. That
-	// of a parked node is the one after its retirement.
+	// An incarnation that has never written is in no vector, so the latest epoch comes from all
+	// records. A parked node's latest epoch is the one after its retirement.
 	t := e.state.Retired.Of(node)
 	if t == nil || t.Gone < max(r.id.Epoch, 1) {
 		return f
@@ -158,8 +159,9 @@ func (e *Engine) FateOf(now time.Time, node string) Fate {
 	return f
 }
 
-// KnowsFatesOfLeavers reports whether each live member that is leaving has retired, or has said that
-// it will not resume. The ACK in which it says that it is leaving has no room for that.
+// KnowsFatesOfLeavers reports whether each live member that is leaving has retired, or has said
+// that it will not resume. An ACK says only that its sender is leaving, because it has no spare
+// flag for the rest.
 func (e *Engine) KnowsFatesOfLeavers(now time.Time) bool {
 	return !slices.ContainsFunc(e.peers.alive, func(p *peer) bool {
 		return p.handoff.leaving && !p.isStreamPeer() && !e.FateOf(now, p.name).IsEnding
@@ -174,8 +176,9 @@ func (e *Engine) KnowsMembership() bool { return e.evidence.knowsMembership }
 // says so only after [Engine.KeepDirectory].
 func (e *Engine) CommitToStop() { e.evidence.isEnding = true }
 
-// saysLeaving reports whether a message to p has Message.Leaving set. The other end of a stream then
-// stops relying on this node, whose handoff omits later updates. That does not apply without members.
+// saysLeaving reports whether a message to p has Message.Leaving set. The other end of a stream
+// then stops relying on this node, whose handoff omits later updates. A node without live members
+// hands off to nobody, so it does not set the flag on a stream.
 func (e *Engine) saysLeaving(p *peer) bool {
 	isMember := func(p *peer) bool { return !p.isStreamPeer() }
 	return e.handoff.started && (isMember(p) || slices.ContainsFunc(e.peers.alive, isMember))
@@ -254,7 +257,8 @@ func (e *Engine) HasUnpublishedData() bool {
 	return e.state.Lookup(e.state.Self).DataVersion() > e.incarnation.published || e.hasConflictedWrites()
 }
 
-// farewellCopies is how often a farewell without a retirement is sent. No gossip makes up for its loss.
+// farewellCopies is the number of times that a farewell without a retirement is sent, because no
+// gossip repeats a lost one.
 const farewellCopies = 2
 
 // SendFarewell tells the live members that this node is stopping for good, and whether it leaves a
@@ -311,8 +315,8 @@ func (e *Engine) sendFarewells(now time.Time, keepsDirectory bool, out *Output) 
 	}
 }
 
-// sendStoredVersions repeats a farewell with the versions in this node's directory. A member in
-// memory needs them if it stops before this node returns. They go in a second message, because they
+// sendStoredVersions repeats a farewell with the versions in this node's directory. An in-memory
+// member needs them if it stops before this node returns. They go in a second message, because they
 // may need a connection, which can fail to open in time.
 func (e *Engine) sendStoredVersions(
 	now time.Time, p *peer, farewell *message.Message, versions []message.DigestEntry, usesLink bool, out *Output,

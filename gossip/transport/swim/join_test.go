@@ -480,9 +480,10 @@ func TestJoinSparesSeed(t *testing.T) {
 				start(t, nw.defaults(name, seed.Addr()))
 			}
 
-			// Only the exchanges that follow the join make the node dial. It picks among all members,
-			// including the seed, and an answer leaves time for only a few more exchanges. So the seed
-			// answers at most once, which gives the node about a dozen tries to pick another member.
+			// Only the exchanges that follow the join make the node dial. It picks among all
+			// members, including the seed, and an answer leaves time for only a few more exchanges.
+			// So the seed answers at most once, which gives the node about a dozen tries to pick
+			// another member.
 			cfg := nw.defaults("new", seed.Addr())
 			cfg.JoinInterval = time.Millisecond
 			cfg.RedialInterval = time.Hour

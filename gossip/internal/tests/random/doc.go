@@ -20,12 +20,12 @@
 //   - A watch reproduces what reads show, and a log's watch yields each event once.
 //   - When Confirm, Await, Leave, or Join returns nil, reads reflect the writes that the call covers.
 //     These calls may return an error during a fault, but not in a healthy cluster.
-//   - The last copy of a write or delete goes only after a node that had it has crashed, lost its disk,
-//     or reported a loss when it stopped, or with a cluster that was only in memory. That holds for
-//     Leave, Close, and Decommission, also when all nodes stop, in any order. If the cluster has
-//     settled by then, every Leave returns nil.
 //   - In the slow profile, the same holds for Synced and Sync, and all members know of a Drain that has
 //     returned. Leave must not report a loss while it can reach another node.
+//   - The last copy of a write or delete is lost only after a node that had it has crashed, lost
+//     its disk, or reported a loss when it stopped, or when an in-memory cluster ends. That holds
+//     for Leave, Close, and Decommission, also when all nodes stop, in any order. If the cluster
+//     has settled by then, every Leave returns nil.
 //   - After the faults, all nodes become clean and equal, and collect their tombstones, at the
 //     latest once the removed nodes are retired. They show exactly the items that the history
 //     predicts, and so do a new node and a space that is attached late. Lists and texts keep their

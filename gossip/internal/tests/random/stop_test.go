@@ -114,8 +114,8 @@ func (c *cluster) endStop(n *node, how exit, err error, returns bool) {
 }
 
 // judgeStop decides which writes may be lost with a node whose state is gone. An accident is a
-// crash, the loss of a disk, or a stop that reported a loss. The last copy of a write may go only
-// after an accident of a node that had it, or with a cluster that nothing outlives.
+// crash, the loss of a disk, or a stop that reported a loss. The last copy of a write may be lost
+// only after an accident of a node that had it, or with a cluster that nothing outlives.
 func (c *cluster) judgeStop(n *node, how exit, err error) {
 	reportsLoss := errors.Is(err, gossip.ErrNotHandedOver) || errors.Is(err, gossip.ErrNotDurable)
 	losesDisk := n.machine.dir != "" && how != byDecommission

@@ -116,7 +116,8 @@ func (s *shutdown) startDevice(name string) { s.nodes[name] = fixture.StartAlone
 func (s *shutdown) connect(a, b *gossip.Node, isClient bool) (cut func()) {
 	near, far := net.Pipe()
 	var ends sync.WaitGroup
-	ends.Go(func() { _ = a.Sync(s.t.Context(), near, gossip.SyncConfig{Live: true}) }) // the stream ends with an error
+	// Both calls fail when the stream is cut.
+	ends.Go(func() { _ = a.Sync(s.t.Context(), near, gossip.SyncConfig{Live: true}) })
 	ends.Go(func() { _ = b.Sync(s.t.Context(), far, gossip.SyncConfig{Live: true, Client: isClient}) })
 	cut = func() {
 		fixture.Must(s.t, errors.Join(near.Close(), far.Close()))
@@ -274,7 +275,8 @@ func TestStopReportsLoss(t *testing.T) {
 		s.wantLoss(s.stop("disk2"), "disk1")
 	}, "Leave")
 
-	// The stored node acknowledges the write, but after its own handoff, and will discard its directory.
+	// The stored node acknowledges the write, but after its own handoff, and will discard its
+	// directory.
 	runShutdown(t, "stored member is handing off", func(s *shutdown) {
 		s.start("a", "disk1", "disk2")
 		s.write("disk1")

@@ -20,10 +20,10 @@
 // delete the same keys. The last change of each key must win; ordinary_absence_test.go lists the
 // conditions.
 //
-// Every stop is judged. The last copy of a key may go only after a server that had it has crashed,
-// lost its disk, or reported a loss when it stopped, or with a cluster that was only in memory. In
-// some rounds, or in all with -shutdowns, all servers stop in a random order, with Leave, Close, or
-// Decommission. If the cluster has settled by then, every Leave must return nil.
+// Every stop is judged. The last copy of a key may be lost only after a server that had it has
+// crashed, lost its disk, or reported a loss when it stopped, or with a cluster that was only in
+// memory. In some rounds, or in all with -shutdowns, all servers stop in a random order, with
+// Leave, Close, or Decommission. If the cluster has settled by then, every Leave must return nil.
 //
 // No outage looks exactly like a first boot to a new node; ordinary_seeds_test.go lists those
 // cases. The client uses only a Map. By default, the random histories begin with at most five

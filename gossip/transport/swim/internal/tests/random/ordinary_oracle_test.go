@@ -39,7 +39,7 @@ type island struct{ founder *server }
 type entry struct {
 	isSettled bool // all servers have agreed since the write
 	mayBeLost bool // all servers that showed the key have lost their state
-	isExposed bool // since all servers last agreed, one that showed the key had an accident; see discard
+	isExposed bool // a server with the key had an accident since all last agreed; see discard
 
 	// The client follows each delete with a write of a receipt, on the same server. So a cluster
 	// that has the receipt has received the delete.
@@ -117,8 +117,8 @@ func (o *outcomes) onStopped(s *server, how exit, err error) {
 }
 
 // discard accounts for the loss of a stopped machine's state. An accident is a crash, the loss of a
-// disk, or a stop that reported a loss. The last copy of a key may go only after an accident of a
-// machine that had the key, or with a cluster that nothing outlives.
+// disk, or a stop that reported a loss. The last copy of a key may be lost only after an accident
+// of a machine that had the key, or with a cluster that nothing outlives.
 func (o *outcomes) discard(m *machine, isAccident bool) {
 	shown := o.disks[m]
 	delete(o.disks, m)

@@ -180,7 +180,8 @@ func playWeeksAway(op *operator) {
 	op.endAbsence()
 }
 
-// The cluster shuts down repeatedly. Most servers are in memory, so they must rely on the stored one.
+// The cluster shuts down repeatedly. Most servers are in memory, so they must rely on the stored
+// one.
 func playShutdowns(op *operator) {
 	for range 6 {
 		op.playShutdown()

@@ -27,8 +27,8 @@ func (op *operator) playShutdown() {
 	op.recover()
 }
 
-// stopSettled makes the servers of a healthy, idle cluster leave. None may report an error, unless a
-// machine is gone without having left, because that one may still be running.
+// stopSettled makes the servers of a healthy, idle cluster leave. None may report an error, unless
+// a machine is gone without having left, because that one may still be running.
 func (op *operator) stopSettled(servers []*server) {
 	op.history.notef("the settled cluster shuts down")
 	op.pass(2 * callTimeout)
