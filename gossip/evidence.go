@@ -84,7 +84,7 @@ type endTerms struct {
 }
 
 // errMayReturn describes a member that has stopped, but may restart from a directory.
-var errMayReturn = errors.New("has stopped, and can return with a directory that may lack the data: " +
+var errMayReturn = errors.New("has stopped, and may have a directory that lacks the data: " +
 	"stop this node while that one runs, or first call Retire if it is gone for good")
 
 // mayRun reports whether a result of checkEnd is about a member that may be running.
@@ -150,7 +150,7 @@ func (n *Node) checkEndOf(m transport.Member, terms endTerms) error {
 		return fmt.Errorf("member %q %w", m.Name, errMayReturn)
 	case m.Live():
 		return fmt.Errorf("member %q is listed as live, but has not acknowledged the data: "+
-			"check the connection to it, or give Leave more time", m.Name)
+			"check the connection to it, or call Leave with more time", m.Name)
 	}
 	return fmt.Errorf("node %q is unreachable, and may be running without the data: "+
 		"stop this node while that one is reachable, or first call Retire if it is gone for good", m.Name)
@@ -200,7 +200,7 @@ func (n *Node) checkStreams(scope engine.Scope) error {
 	for _, name := range remaining {
 		if !n.hasAcknowledged(name, scope) {
 			return fmt.Errorf("%q, the other end of a stream, has not acknowledged the data: "+
-				"call Sync before you stop this node, or Retire if that one is gone for good", name)
+				"call Sync before you stop this node, or call Retire on this node if that one is gone for good", name)
 		}
 	}
 	return nil

@@ -104,8 +104,7 @@ func (e *Engine) observeSender(now time.Time, p *peer, m *message.Message) *peer
 	// A stopping member relies on this node's next ACK, and a device on any receipt. A node of
 	// release 0.14 may show that it is stopping only by sending its retirement.
 	isStopping := m.Leaving || (m.IsInquiry() && len(m.Retired) > 0)
-	hasOtherPeers := e.voters.hasHadMembers || len(ev.records) > 1
-	isServer := p.isClient() || (p.role == streamPeer && hasOtherPeers)
+	isServer := p.isClient() || (p.role == streamPeer && e.hasSeveralPeers())
 	switch {
 	case isServer && len(m.Batches) > 0:
 		ev.owesAll = true

@@ -177,11 +177,15 @@ func (e *Engine) KnowsMembership() bool { return e.evidence.knowsMembership }
 func (e *Engine) CommitToStop() { e.evidence.isEnding = true }
 
 // saysLeaving reports whether a message to p has Message.Leaving set. The other end of a stream
-// then stops relying on this node, whose handoff omits later updates. A node without live members
-// hands off to nobody, so it does not set the flag on a stream.
+// then stops relying on this node, whose handoff omits later updates. It need not if it is the only
+// other node.
 func (e *Engine) saysLeaving(p *peer) bool {
-	isMember := func(p *peer) bool { return !p.isStreamPeer() }
-	return e.handoff.started && (isMember(p) || slices.ContainsFunc(e.peers.alive, isMember))
+	return e.handoff.started && (!p.isStreamPeer() || e.hasSeveralPeers())
+}
+
+// hasSeveralPeers reports whether this node has had members, or more than one stream peer.
+func (e *Engine) hasSeveralPeers() bool {
+	return e.voters.hasHadMembers || len(e.evidence.records) > 1
 }
 
 // storage returns what this node tells its peers about its directory. During a handoff, it says

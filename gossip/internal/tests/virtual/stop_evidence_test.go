@@ -236,6 +236,7 @@ func TestStopReportsLoss(t *testing.T) {
 		s.connect(s.nodes["tab"].Node, s.nodes["server"].Node, false)
 		fixture.Must(s.t, s.nodes["server"].HandOff(s.t.Context()))
 		s.net.Partition([]string{"b"})
+		time.Sleep(10 * time.Second)
 		s.nodes["tab"].Set(s.t, "k", "v")
 		if err := s.stop("tab"); !errors.Is(err, gossip.ErrNotHandedOver) {
 			s.t.Errorf("got %v, want ErrNotHandedOver", err)
