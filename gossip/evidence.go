@@ -150,7 +150,7 @@ func (n *Node) checkEndOf(m transport.Member, terms endTerms) error {
 		return fmt.Errorf("member %q %w", m.Name, errMayReturn)
 	case m.Live():
 		return fmt.Errorf("member %q is listed as live, but has not acknowledged the data: "+
-			"check the connection to it, or call Leave with more time", m.Name)
+			"check the connection to it, or allow more time", m.Name)
 	}
 	return fmt.Errorf("node %q is unreachable, and may be running without the data: "+
 		"stop this node while that one is reachable, or first call Retire if it is gone for good", m.Name)
@@ -190,7 +190,7 @@ func (n *Node) checkStreams(scope engine.Scope) error {
 	// Retire was called on this node.
 	all := n.streamPeers()
 	if len(all) == 0 {
-		return errors.New("the other end of a stream has not acknowledged the data: call Sync before you stop this node")
+		return errors.New("the other end of a stream has not acknowledged the data: sync with it before you stop this node")
 	}
 	remaining := slices.DeleteFunc(all, n.hasRetired)
 	if len(remaining) == 1 && n.fateOf(remaining[0]).HasStopped {
@@ -200,7 +200,7 @@ func (n *Node) checkStreams(scope engine.Scope) error {
 	for _, name := range remaining {
 		if !n.hasAcknowledged(name, scope) {
 			return fmt.Errorf("%q, the other end of a stream, has not acknowledged the data: "+
-				"call Sync before you stop this node, or call Retire on this node if that one is gone for good", name)
+				"sync with it before you stop this node, or call Retire on this node if that one is gone for good", name)
 		}
 	}
 	return nil
