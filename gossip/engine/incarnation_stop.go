@@ -122,7 +122,8 @@ func (e *Engine) IsHandedOff(s Scope) bool {
 
 // A Fate is what a node knows about the end of another one.
 type Fate struct {
-	// IsEnding reports whether the node has said that it is stopping, and will not resume.
+	// IsEnding reports whether the node has answered, during this node's handoff, that it is leaving
+	// too, and is known not to resume.
 	IsEnding bool
 	// HasStopped reports whether it has sent a farewell.
 	HasStopped bool
@@ -138,8 +139,10 @@ type Fate struct {
 // FateOf returns what this node knows about the end of another one.
 func (e *Engine) FateOf(now time.Time, node string) Fate {
 	r := cmp.Or(e.evidence.records[node], new(peerRecord))
+	p := e.peers.byName[node]
+	isLeaving := p != nil && p.handoff.leaving
 	f := Fate{
-		IsEnding: r.isEnding, HasStopped: r.hasStopped, IsInMemory: r.storage == message.InMemory,
+		IsEnding: isLeaving && r.isEnding, HasStopped: r.hasStopped, IsInMemory: r.storage == message.InMemory,
 		IsMember: r.isMember || e.voters.isFromMembership(node) || e.IsParked(node),
 	}
 
@@ -154,7 +157,7 @@ func (e *Engine) FateOf(now time.Time, node string) Fate {
 	if latest == t.Gone || (isParked && latest == t.Gone+1) {
 		f.IsRetired = true
 		f.IsInMemory = !isParked
-		f.IsEnding = f.IsEnding || r.isLeaving // the only sign that a node of release 0.14 gives
+		f.IsEnding = isLeaving // the only sign that a node of release 0.14 gives
 	}
 	return f
 }

@@ -31,6 +31,8 @@ type quietSite struct {
 	addrs []string // of the seeds
 	dirs  map[string]string
 	nodes map[string]*gossip.Node
+
+	groups map[string]*group.Group // by node
 }
 
 func quietTest(t *testing.T, hasDirs bool, f func(t *testing.T, s *quietSite)) {
@@ -38,6 +40,7 @@ func quietTest(t *testing.T, hasDirs bool, f func(t *testing.T, s *quietSite)) {
 	virtual(t, func(t *testing.T, nw network) {
 		s := &quietSite{foundingSite: foundingSite{nw, map[string][]netip.AddrPort{}}, log: log, nodes: map[string]*gossip.Node{}}
 		s.dirs = map[string]string{}
+		s.groups = map[string]*group.Group{}
 		for range 3 {
 			addr := nw.NewAddr().String()
 			s.addrs = append(s.addrs, addr)
@@ -75,6 +78,7 @@ func (s *quietSite) serve(addr string) {
 	g, err := host.Join(s.t.Context(), "g", group.Config{})
 	fixture.Must(s.t, err)
 	fixture.Must(s.t, s.call(time.Minute, g.Synced))
+	s.groups[addr] = g
 	var grouped model.Map[string]
 	fixture.Must(s.t, g.Attach("data", &grouped))
 	fixture.Must(s.t, grouped.Set(s.t.Context(), addr, "v"))
@@ -121,8 +125,11 @@ func TestLoneFirstSeedLogsNothing(t *testing.T) {
 		n := s.run(s.addrs[0], s.addrs[0], s.addrs[1], nameWithoutRecord)
 		s.serve(s.addrs[0])
 		s.wantSilence("the first node")
-		fixture.Must(t, n.Close())
-		s.wantSilence("Close")
+
+		// The seed that never answered may be a member with a directory.
+		if err := n.Close(); !errors.Is(err, gossip.ErrNotHandedOver) || !strings.Contains(err.Error(), s.addrs[1]) {
+			t.Errorf("Close = %v, want an ErrNotHandedOver that names the seed %s", err, s.addrs[1])
+		}
 	})
 }
 
@@ -157,6 +164,9 @@ func TestHealthyClusterLogsNothing(t *testing.T) {
 
 				s.leave(s.addrs[1])
 				s.wantSilence("a scale-down to one node")
+				if hasDirs { // the cluster lives on, but the group is only in memory
+					fixture.Must(t, s.call(time.Minute, s.groups[s.addrs[0]].Drop))
+				}
 				s.leave(s.addrs[0])
 				s.wantSilence("the shutdown")
 			})

@@ -252,11 +252,15 @@ func TestStopReportsLoss(t *testing.T) {
 		cut()
 		s.wantLoss(errors.Join(s.stop("tab"), s.stop("relay")), "disk")
 	}, both...)
-	runShutdown(t, "member is handing off, and stays", func(s *shutdown) {
+	runShutdown(t, "member resumes after its Decommission", func(s *shutdown) {
 		s.start("a", "b")
-		fixture.Must(s.t, s.nodes["b"].HandOff(s.t.Context()))
 		s.write("a")
+		failed := make(chan error)
+		go func() { failed <- s.nodes["b"].Decommission(within(s.t, time.Minute)) }()
 		s.wantLoss(s.stop("a"), "b")
+		if err := <-failed; err == nil || s.nodes["b"].Err() != nil {
+			s.t.Errorf("Decommission = %v, want an error from a node that keeps running", err)
+		}
 	}, "Leave")
 	runShutdown(t, "stream of a group in memory", func(s *shutdown) {
 		s.start("server")
