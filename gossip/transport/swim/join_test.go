@@ -180,27 +180,30 @@ func TestLongPartitionHeals(t *testing.T) {
 }
 
 // Eight nodes that join through one seed all find each other, even though every packet is lost and
-// memberlist's periodic push/pull never runs.
+// memberlist's periodic push/pull never runs. They must join together, because a node soon stops
+// asking for lists, and only virtual time ensures that.
 func TestJoinWithoutUDP(t *testing.T) {
 	t.Parallel()
-	const nodes = 8
-	var all []*testNode
-	for i := range nodes {
-		cfg := realConfig(fmt.Sprint("n", i))
-		cfg.PushPullInterval, cfg.RedialInterval, cfg.ProbeInterval = time.Hour, time.Hour, time.Hour
-		cfg.Cut = func(_, _ string, ch transport.Channel) bool { return ch == transport.Datagram }
-		if i > 0 {
-			cfg.Join = []string{all[0].Addr()}
+	virtual(t, func(t *testing.T, nw network) {
+		const nodes = 8
+		var all []*testNode
+		for i := range nodes {
+			cfg := nw.config(fmt.Sprint("n", i))
+			cfg.PushPullInterval, cfg.RedialInterval, cfg.ProbeInterval = time.Hour, time.Hour, time.Hour
+			cfg.Cut = func(_, _ string, ch transport.Channel) bool { return ch == transport.Datagram }
+			if i > 0 {
+				cfg.Join = []string{all[0].Addr()}
+			}
+			all = append(all, start(t, cfg))
 		}
-		all = append(all, start(t, cfg))
-	}
-	for i, tr := range all {
-		for j := range all {
-			if i != j {
-				await(t, tr, fmt.Sprint("n", j), transport.Alive)
+		for i, tr := range all {
+			for j := range all {
+				if i != j {
+					await(t, tr, fmt.Sprint("n", j), transport.Alive)
+				}
 			}
 		}
-	}
+	})
 }
 
 // A node that restarts at its address after leaving is alive at its seed without any gossip, just
