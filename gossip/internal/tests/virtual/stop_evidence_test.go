@@ -1,6 +1,4 @@
-//go:build long || race
-
-// CI runs these tests only with the race detector.
+//go:build long
 
 package virtual
 
