@@ -208,7 +208,7 @@ func (ev *evidence) hasStopped(node string) bool {
 }
 
 // observeKeptVector records the whole vector in a SYN or ACK, if its sender is tracked.
-func (e *Engine) observeKeptVector(p *peer, m *message.Message, theirs *vector.Vector) {
+func (e *Engine) observeKeptVector(now time.Time, p *peer, m *message.Message, theirs *vector.Vector) {
 	if m.Kind == message.Ack && !m.Starting && !p.isStreamPeer() && !e.evidence.knowsMembership {
 		e.evidence.knowsMembership = e.voters.hasSameMembership(m)
 	}
@@ -220,11 +220,25 @@ func (e *Engine) observeKeptVector(p *peer, m *message.Message, theirs *vector.V
 
 	isClean := e.showsAllDeletes(p, m)
 	if !isClean && !r.mayLackDeletes {
-		r.mayLackDeletes = slices.ContainsFunc(e.state.Replicas, r.isBehind)
+		r.mayLackDeletes = e.isBehindCollection(now, r)
 	}
 	if r.versions.observeVector(p, m, theirs) && isClean {
 		r.mayLackDeletes = false
 	}
+}
+
+// isBehindCollection reports whether a peer may lack any delete that was collected here. Once the
+// peer has shown a vector, only the replicas in which that differs need a look.
+func (e *Engine) isBehindCollection(now time.Time, r *peerRecord) bool {
+	if r.versions.vector == nil {
+		return slices.ContainsFunc(e.state.Replicas, r.isBehind)
+	}
+	for d := range vector.Differences(e.state.Snapshot(now), r.versions.vector) {
+		if r.isBehind(e.state.Lookup(d.Replica)) {
+			return true
+		}
+	}
+	return false
 }
 
 // observeKeptVersions records the other versions that a message shows. It does nothing if r is nil.
