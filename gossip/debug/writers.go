@@ -38,7 +38,7 @@ func writerFields(n *gossip.Node, space string, kind model.Typed, prefix string)
 		}
 		var expires time.Time
 		if u.Expires != 0 {
-			expires = u.Expires.Time()
+			expires = u.Expires.Reached()
 		}
 		return formatWrite(u.Replica.Node, u.Time.Time(), expires)
 	}

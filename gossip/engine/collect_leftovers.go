@@ -63,6 +63,9 @@ func (gc *collector) countLeftoverTombstones() (count int) {
 
 // hasGarbage reports whether this node has something to collect or prune that should not wait.
 func (gc *collector) hasGarbage(v members.View) bool {
+	if len(gc.emptied) > 0 {
+		return true
+	}
 	if gc.leftovers.arePostponed {
 		return gc.state.CountDead() > gc.countLeftoverTombstones()
 	}

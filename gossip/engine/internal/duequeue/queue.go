@@ -140,7 +140,7 @@ func (q *Queue[R]) Pop() Item[R] {
 const chunkLen = 512
 
 // chunkedHeap is a binary heap stored in fixed-size chunks, so that growing or shrinking it never
-// copies all items.
+// copies all items. The first chunk grows on demand, because each space has its own queues.
 type chunkedHeap[R Replica] struct {
 	chunks [][]Item[R] // at most one more than needed
 	count  int
@@ -150,8 +150,12 @@ func (h *chunkedHeap[R]) at(i int) *Item[R] { return &h.chunks[i/chunkLen][i%chu
 
 func (h *chunkedHeap[R]) push(item Item[R]) {
 	if h.count == len(h.chunks)*chunkLen {
-		h.chunks = append(h.chunks, make([]Item[R], chunkLen))
+		h.chunks = append(h.chunks, make([]Item[R], 0, min(h.count, chunkLen)))
 	}
+	if chunk := &h.chunks[h.count/chunkLen]; h.count%chunkLen == len(*chunk) {
+		*chunk = append(*chunk, item)
+	}
+
 	h.count++
 	h.place(h.count-1, item)
 }

@@ -15,17 +15,6 @@ func (s *Space) HasModel() bool { return s.AnyModel() != nil || s.Rejected != ni
 // IsUnused reports whether s has neither a model nor an update. Tombstones are updates.
 func (s *Space) IsUnused() bool { return s.Updates == 0 && !s.HasModel() }
 
-// CountUsedSpaces returns the number of spaces that have a model or an update.
-func (st *State) CountUsedSpaces() int {
-	n := 0
-	for _, s := range st.Spaces {
-		if !s.IsUnused() {
-			n++
-		}
-	}
-	return n
-}
-
 // ForgetUnusedSpaces removes the unused spaces, as if this node had never heard of them. No delete
 // is lost, because the accounted vector records the collected ones for all spaces. The caller must
 // not add updates through an earlier pointer to such a space.
