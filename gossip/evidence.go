@@ -216,10 +216,15 @@ func (n *Node) sendFarewell(keepsDir bool) {
 		return e.SendFarewell(now, keepsDir), nil
 	})
 
-	// To the other end of a stream, this node represents its whole cluster. So that end gets a
-	// farewell only if no member or directory outlives this node.
+	if keepsDir || n.hasPeers() {
+		return
+	}
+	n.streams.SendFarewellToServers()
+
+	// To the other end of any other stream, this node represents its whole cluster. So that end gets
+	// a farewell only if no member or directory outlives this node.
 	peers := n.streamPeers()
-	if len(peers) == 1 && !keepsDir && !n.hasPeers() && n.checkEnd(endTerms{}) == nil {
+	if len(peers) == 1 && n.checkEnd(endTerms{}) == nil {
 		_ = n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 			return e.SendFarewellOverStream(now, peers[0]), nil
 		})

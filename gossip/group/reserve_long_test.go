@@ -11,6 +11,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 )
 
+// A node can be in many groups, so each has a smaller reserve than a cluster.
+func TestLimitOfReserve(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		_, copies := c.startWithJob(stored)
+		if got := copies[0].Status().Reserve.MaxBytes; got != 4<<20 {
+			t.Errorf("the limit is %d bytes, want 4 MiB", got)
+		}
+	})
+}
+
 // A copy that has been erased cannot return.
 func TestNoReserveForErasedCopy(t *testing.T) {
 	for name, erase := range map[string]func(*host, *replica) error{

@@ -6,15 +6,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// reserveOverflow remembers the last warning about a full reserve.
+// reserveOverflow remembers the warnings about a full reserve.
 type reserveOverflow struct {
 	forgotten uint64   // Stats.Forgotten at the last check
-	warned    []string // the sorted names in that warning
+	warned    []string // the sorted names of the nodes that were away at the last overflow
 }
 
-// checkReserve warns that the reserve has overflowed. It stays silent while any node that the last
-// warning named is still away, because a full reserve keeps overflowing. core.Mu must be held for
-// writing.
+// checkReserve warns that tombstones were dropped too early. A full reserve keeps overflowing, so
+// it warns again only for a node that it has not named. core.Mu must be held for writing.
 func (m *Monitor) checkReserve(e *engine.Engine) {
 	o := &m.overflow
 	forgotten := e.Stats().Forgotten
@@ -23,13 +22,14 @@ func (m *Monitor) checkReserve(e *engine.Engine) {
 	}
 	o.forgotten = forgotten
 
+	// A node that has no seat yet, or has just returned, is only one that collection waits for.
 	away := e.Reserve().Nodes
-	warnedNodeIsAway := len(without(away, o.warned)) < len(away)
-	if warnedNodeIsAway {
-		return
+	if len(away) == 0 {
+		away = e.Awaited()
 	}
-	o.warned = away
+
 	text := "no room to remember more deletes for the nodes that are away, whose unsent writes can bring deleted keys back: " +
 		"retire those that are gone for good"
-	m.logNames(slog.LevelWarn, text, away)
+	m.logNames(slog.LevelWarn, text, without(away, o.warned))
+	o.warned = away
 }

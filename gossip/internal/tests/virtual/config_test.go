@@ -216,12 +216,12 @@ func TestNamesPastTheirLimits(t *testing.T) {
 
 // A node rejects a space beyond the limit, and its other spaces keep working.
 func TestSpacesPastTheirLimit(t *testing.T) {
-	a := fixture.StartAlone(t, "a") // has three spaces, counting those for metadata and tags
+	a := fixture.StartAlone(t, "a") // has one space, besides those for metadata and tags
 	for i := range 998 {
 		fixture.Must(t, a.Attach(fmt.Sprint(i), new(model.Counter)))
 	}
-	if err := a.Attach("more", new(model.Counter)); err == nil || !strings.Contains(err.Error(), "1001 spaces") {
-		t.Errorf("Attach of space 1002 = %v, want an error that names the limit", err)
+	if err := a.Attach("more", new(model.Counter)); err == nil || !strings.Contains(err.Error(), "999 spaces") {
+		t.Errorf("Attach of space 1,000 = %v, want an error that names the limit", err)
 	}
 	a.Set(t, "k", "v")
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 )
 
-// fillMargin deletes more than Config.DeadMargin. The reserve then takes only the tombstones of
-// keys that an absent node could have seen.
+// fillMargin deletes more than twice Config.DeadMargin. The reserve then takes only the tombstones
+// of keys that an absent node could have seen.
 func fillMargin(t *testing.T, n *fixture.Node) {
-	for i := range 11 {
-		n.Delete(t, fmt.Sprint(i, strings.Repeat("x", 100_000)))
+	for i := range 22 {
+		n.Delete(t, longKey(i))
 	}
 }
 
@@ -63,6 +63,80 @@ func TestReserveOutlastsRestarts(t *testing.T) {
 				c.start("c")
 				c.mustStayDeletedAfter(0)
 				fixture.Eventually(t, 0, "the lease stays deleted", fixture.HaveLen(0, c.nodes["a"], c.nodes["b"], c.nodes["c"]))
+			})
+		})
+	}
+}
+
+// The limit does not depend on the data, or on which nodes are away.
+func TestReserveOutlastsBriefReturn(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const keys = 40
+		c := newHoldCluster(t, "abc")
+		for i := range keys {
+			c.nodes["a"].Set(t, longKey(i), "first")
+		}
+		time.Sleep(time.Second)
+
+		c.net.Partition([]string{"c"})
+		for i := range keys {
+			c.nodes["c"].Set(t, longKey(i), "renewed")
+		}
+		time.Sleep(20 * time.Second)
+		for i := range keys {
+			c.nodes["a"].Delete(t, longKey(i))
+		}
+		time.Sleep(pastRemoval)
+
+		c.net.SetBandwidth("c", 100_000)
+		c.net.Heal()
+		time.Sleep(2 * time.Second)
+		c.net.Partition([]string{"c"})
+		time.Sleep(time.Minute)
+		c.net.SetBandwidth("c", 0)
+		c.net.Heal()
+		time.Sleep(3 * time.Minute)
+		fixture.Eventually(t, 0, "the keys stay deleted", fixture.HaveLen(0, c.nodes["a"], c.nodes["b"], c.nodes["c"]))
+	})
+}
+
+// longKey returns a key that takes as much of the reserve as 500 short ones.
+func longKey(i int) string { return fmt.Sprint(i, strings.Repeat("x", 100_000)) }
+
+// A restarted node cannot tell the ages of keys, so their tombstones can fill the reserve. The
+// overflow is reported, and spares the deletes of the keys that the absent node has seen.
+func TestRestartsDoNotDisplaceDeletes(t *testing.T) {
+	for name, remove := range map[string]func(t *testing.T, n *fixture.Node, key string){
+		"deletes": func(t *testing.T, n *fixture.Node, key string) { n.Delete(t, key) },
+		"revocations": func(t *testing.T, n *fixture.Node, key string) {
+			fixture.Must(t, n.Map.SetTTL(t.Context(), key, "revoked", time.Second))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				const keys = 350
+				log := new(fixture.Log)
+				c := newJobCluster(t, "abc", log.Use)
+				c.net.Partition([]string{"c"})
+				c.writeThenDelete("c", "a")
+				for i := range keys {
+					c.nodes["a"].Set(t, longKey(i), "v")
+				}
+				c.deploy("a", "b")
+				for i := range keys {
+					remove(t, c.nodes["a"], longKey(i))
+				}
+				time.Sleep(pastRemoval)
+
+				s := c.nodes["a"].Status()
+				if r := s.Reserve; r.MaxBytes != 32<<20 || r.Bytes > r.MaxBytes || r.Tombstones+int(s.Stats.Forgotten) != keys+1 {
+					t.Errorf("the reserve is %+v, and has forgotten %d; want %d tombstones in all, within 32 MiB", r, s.Stats.Forgotten, keys+1)
+				}
+				warnings := log.Lines("no room to remember more deletes")
+				if len(warnings) != 2 || !strings.Contains(warnings[0], "peers=[c]") {
+					t.Errorf("the warnings are %q, want one from each node that names c", warnings)
+				}
+				c.mustStayDeletedAfter(0)
 			})
 		})
 	}

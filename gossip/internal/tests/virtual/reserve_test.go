@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -130,6 +131,46 @@ func TestNoReserveForNodeThatLeftWithoutDir(t *testing.T) {
 		c.leave("c")
 		c.mustCollectSoon("a")
 	})
+}
+
+// The same holds for a client, however many servers it has used.
+func TestNoReserveForClientThatLeftWithoutDir(t *testing.T) {
+	serve := gossip.SyncConfig{Live: true, Client: true}
+	for _, servers := range []string{"a", "ba"} {
+		t.Run(servers, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := newJobCluster(t, "ab")
+				device := fixture.StartAlone(t, "device")
+				for name := range strings.SplitSeq(servers, "") {
+					_, cut := connect(t.Context(), c.nodes[name], serve, device, gossip.SyncConfig{Live: true}, 0)
+					defer cut()
+					time.Sleep(time.Second)
+					if name != "a" {
+						cut()
+					}
+				}
+
+				device.Set(t, "note", "last")
+				fixture.Must(t, device.Leave(t.Context()))
+				time.Sleep(time.Second)
+				c.mustCollectSoon("b")
+				fixture.Eventually(t, 0, "the last write has arrived", c.nodes["b"].Has("note", "last"))
+
+				// The next process with that name is protected again.
+				c.nodes["device"] = fixture.StartAlone(t, "device")
+				poll := func() {
+					errs, _ := connect(t.Context(), c.nodes["a"], gossip.SyncConfig{Client: true}, c.nodes["device"], gossip.SyncConfig{}, 0)
+					awaitSync(t, errs)
+				}
+				poll()
+				time.Sleep(time.Second)
+				c.writeThenDelete("device", "a")
+				time.Sleep(pastRemoval)
+				poll()
+				c.mustStayDeletedAfter(0)
+			})
+		})
+	}
 }
 
 // The nodes are switched off for most of the time, because that costs nothing.

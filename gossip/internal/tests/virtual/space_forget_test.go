@@ -83,6 +83,33 @@ func TestForgottenSpaceKeepsItsDeletes(t *testing.T) {
 	})
 }
 
+// Nodes collect a detached space without a model, once no absent node needs its deletes.
+func TestEmptiedSpaceIsFreed(t *testing.T) {
+	for name, empty := range map[string]func(t *testing.T, n *fixture.Node){
+		"delete": func(t *testing.T, n *fixture.Node) { n.Delete(t, "job") },
+		"expiry": func(t *testing.T, n *fixture.Node) {
+			fixture.Must(t, n.Map.SetTTL(t.Context(), "job", "done", time.Minute))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := newJobCluster(t, "abc")
+				a, b := c.nodes["a"], c.nodes["b"]
+				fixture.Must(t, b.Detach("s"))
+				c.crash("c")
+				empty(t, a)
+				fixture.Must(t, a.Detach("s"))
+				time.Sleep(2 * pastRemoval)
+				fixture.Eventually(t, 0, "the space is kept for c", fixture.All([]*fixture.Node{a, b}, hasSpaces(1)))
+
+				fixture.Must(t, a.Retire(t.Context(), "c"))
+				fixture.Eventually(t, pastRemoval, "the space is freed", fixture.All([]*fixture.Node{a, b}, hasSpaces(0)))
+				fixture.CheckInvariants(t, a, b)
+			})
+		})
+	}
+}
+
 // A node can restart although its peers have given it more spaces than it may attach.
 func TestRestartBeyondSpaceLimit(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
