@@ -11,14 +11,19 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
+const (
+	day    = 24 * time.Hour
+	checks = 240 // how often a run looks for forgotten tombstones
+)
+
 // A queue of jobs runs on three nodes with default settings, one of which crashes and never
 // returns. The reserve stays within its limit, and the rest of the heap does not grow.
 func TestHeapOfReserve(t *testing.T) {
 	for _, q := range []crashingQueue{
 		{name: "healthy", perSecond: 50, length: time.Hour},
 		{name: "dead pod", perSecond: 50, length: time.Hour, crashEvery: time.Hour},
-		{name: "dead pod, absent keys", perSecond: 50, length: time.Hour, crashEvery: time.Hour, deletesAbsent: true},
-		{name: "autoscaler", perSecond: 1, length: 30 * 24 * time.Hour, crashEvery: 15 * time.Minute},
+		{name: "dead pod, absent keys", perSecond: 100, length: time.Hour, crashEvery: time.Hour, deletesAbsent: true},
+		{name: "autoscaler", perSecond: 1, length: 24 * day, crashEvery: 15 * time.Minute, covers: 20 * day},
 	} {
 		runCluster(t, q.name, q.run)
 	}
@@ -30,7 +35,8 @@ type crashingQueue struct {
 	perSecond     int
 	length        time.Duration
 	crashEvery    time.Duration // how often a pod is replaced under a new name; 0 for never
-	deletesAbsent bool          // the jobs are never written, so that no delete can be marked
+	deletesAbsent bool          // the jobs are never written, so that no key is known to be new
+	covers        time.Duration // for how long the reserve must forget nothing
 }
 
 func (q crashingQueue) run(c *cluster) {
@@ -43,6 +49,7 @@ func (q crashingQueue) run(c *cluster) {
 
 	jobs := c.nodes["a"].model.(*model.Map[string])
 	key := func(i int) string { return fmt.Sprintf("job/%016d", i) }
+	var covered time.Duration
 	for elapsed := time.Second; elapsed <= q.length; elapsed += time.Second {
 		first := int(elapsed/time.Second) * q.perSecond
 		for i := first; i < first+q.perSecond; i++ {
@@ -60,15 +67,32 @@ func (q crashingQueue) run(c *cluster) {
 			pod++
 			c.start(podName(pod))
 		}
+		if covered == elapsed-q.length/checks && c.nodes["b"].Status().Stats.Forgotten == 0 {
+			covered = elapsed
+		}
 		if elapsed%(q.length/4) == 0 {
 			c.checkReserve(elapsed)
 		}
 	}
+
+	c.t.Logf("nothing was forgotten for %v; a join takes %.2f MB", covered, float64(c.bytesOfJoin())/1e6)
+	if covered < q.covers {
+		c.t.Errorf("the reserve has covered %v, want at least %v", covered, q.covers)
+	}
+}
+
+// bytesOfJoin starts another node, and returns the bytes that all nodes send until it is synced.
+func (c *cluster) bytesOfJoin() int {
+	before := c.net.Counters().SentBytes
+	c.start("new")
+	fixture.Must(c.t, c.nodes["new"].Synced(c.t.Context()))
+	return int(c.net.Counters().SentBytes - before)
 }
 
 func podName(i int) string { return fmt.Sprint("pod-", i) }
 
-// checkReserve logs the heap and the reserve, and checks both against their limits.
+// checkReserve logs the heap and the reserve, and checks both against their limits. The heap
+// must not exceed what the reserve is charged.
 func (c *cluster) checkReserve(elapsed time.Duration) {
 	const perName = 2 << 10 // for the records of each node that has crashed
 
@@ -82,7 +106,7 @@ func (c *cluster) checkReserve(elapsed time.Duration) {
 	if r.Bytes > r.MaxBytes {
 		c.t.Errorf("the reserve has %d bytes, want at most %d", r.Bytes, r.MaxBytes)
 	}
-	if limit := c.rule.Fixed + 2*int(r.MaxBytes) + perName*len(r.Nodes); heap > limit {
+	if limit := c.rule.Fixed + int(r.Bytes) + perName*len(r.Nodes); heap > limit {
 		c.t.Errorf("the heap has %d bytes, want at most %d", heap, limit)
 	}
 }
