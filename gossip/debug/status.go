@@ -149,7 +149,7 @@ type Reserve struct {
 	MaxBytes int64 `json:"max_bytes"`
 	// Nodes lists the nodes that are away and not retired, in sorted order.
 	Nodes []string `json:"nodes"`
-	// Forgotten is the number of tombstones that the reserve has dropped for lack of room.
+	// Forgotten is the number of tombstones that were dropped although an absent node may need them.
 	Forgotten uint64 `json:"forgotten"`
 }
 
