@@ -17,8 +17,13 @@
 // it. The rules are in ordinary_oracle_test.go.
 //
 // In other rounds, servers and devices are away for up to four weeks, while all sides set and
-// delete the same keys. The last change of each key must win; ordinary_absence_test.go lists the
-// conditions.
+// delete the same keys in several spaces, and revoke them with a short TTL. Meanwhile, the other
+// servers deploy, and the absent nodes return too briefly to deliver their writes. The last change
+// of each key must win, even after it has expired; ordinary_absence_test.go lists the conditions.
+// With -absences, all scripts and rounds are of this kind, and most of them also delete megabytes
+// of keys, or use 200 spaces:
+//
+//	go test -tags long ./gossip/transport/swim/internal/tests/random -run TestOrdinaryUse -absences -rounds 1
 //
 // Every stop is judged. The last copy of a key may be lost only after a server that had it has
 // crashed, lost its disk, or reported a loss when it stopped, or with a cluster that was only in

@@ -9,13 +9,15 @@ import (
 )
 
 // In an absence, servers and devices are away for longer than Config.RemoveAfter, while they and
-// the other servers write. The histories stay within the conditions under which a delete wins:
+// the other servers write. Meanwhile, the others deploy, and the absent nodes return briefly. A
+// delete must win, and so must a value that shortens its key's life, even after it has expired. The
+// histories stay within the conditions of that guarantee:
 //
 //   - The key existed when the writer went away, or only one side creates it; see side.
-//   - No value that replaces another one expires; see rowTTL.
+//   - A value with a short TTL shortens a life that its writer knows of; see pickChange.
 //   - No node returns after it was retired or decommissioned.
 //   - No absence lasts for 30 days; see maxShutdown.
-//   - The reserve has room; see fillMargin.
+//   - The reserve has room; see maxBulk.
 //   - The cluster never loses all of its state, and with it the names of the absent nodes.
 
 const (
@@ -35,6 +37,9 @@ func (op *operator) playAbsence() {
 	if hasDevices {
 		op.addDevices(1 + op.rand.IntN(2))
 	}
+	if *absencesFlag && !op.oneIn(3) {
+		op.createRandomBatch()
+	}
 	op.beginAbsence()
 
 	periods := pick(op.rand, []int{1, 1, 1, 1, 1, 2, 2, 3})
@@ -45,10 +50,12 @@ func (op *operator) playAbsence() {
 				op.sendAway()
 			}
 			op.moveDevices()
-			if op.oneIn(2) {
+			op.renewBatch()
+			if op.oneIn(3) {
 				op.fillMargin()
 			}
 			op.pause(time.Minute)
+			op.turnOverBatch()
 			op.changeSafely(op.rand.IntN(3))
 			op.moveDevices()
 			op.pause(20 * time.Second)
@@ -59,6 +66,10 @@ func (op *operator) playAbsence() {
 			op.shutDown(time.Hour + time.Duration(op.rand.Int64N(int64(maxShutdown))))
 		}
 		op.idle(op.idleTime())
+		if op.oneIn(2) {
+			op.returnBriefly()
+			op.idle(op.timeAfterReturn())
+		}
 	}
 	op.endAbsence()
 }
@@ -71,6 +82,15 @@ func (op *operator) idleTime() time.Duration {
 		most = 4 * time.Hour
 	}
 	return minIdle + time.Duration(op.rand.Int64N(int64(most)))
+}
+
+// timeAfterReturn returns the length of the idle period after a brief return. Only with -absences
+// can it be long enough for the servers to stop waiting again.
+func (op *operator) timeAfterReturn() time.Duration {
+	if *absencesFlag && op.oneIn(3) {
+		return minIdle
+	}
+	return time.Minute
 }
 
 func (op *operator) addDevices(count int) {
@@ -113,7 +133,7 @@ func (op *operator) sendAway() {
 }
 
 func (op *operator) cutOffRunning(s *server) {
-	op.client.far.learn(&s.data)
+	op.client.far.learn(s.table)
 	op.partition(s.machine)
 }
 
@@ -154,26 +174,25 @@ func (op *operator) moveDevices() {
 	}
 }
 
-// fillMargin deletes more than Config.DeadMargin. Until then, the servers keep every tombstone for
-// an absent node, and need not tell old keys from new ones. It acts once in a run, so that the
-// reserve does not overflow.
+// fillMargin deletes more than twice Config.DeadMargin. Until then, the servers keep every
+// tombstone for an absent node, and need not tell old keys from new ones.
 func (op *operator) fillMargin() {
+	const count = 22
 	s := op.client.pickOnSide(false)
-	if op.hasFilledMargin || s == nil {
+	if s == nil || !op.takeBulk(count*longKeySize) {
 		return
 	}
 
-	op.hasFilledMargin = true
 	op.history.notef("%s deletes long keys", s)
-	for range 11 {
-		key := op.client.newKey(strings.Repeat("x", 100_000))
+	for range count {
+		key := op.client.newKey(strings.Repeat("x", longKeySize))
 		op.client.write(s.String(), func(ctx context.Context) error { return s.data.Delete(ctx, key) })
 	}
 }
 
 // changeSafely is like change, but the near side always keeps a server that has its state.
 func (op *operator) changeSafely(times int) {
-	changes := []func(){op.deploy, op.deploy, op.crashOne, op.scaleUp, op.scaleDown}
+	changes := []func(){op.deploy, op.deployNear, op.crashOne, op.scaleUp, op.scaleDown, op.returnBriefly}
 	if op.stored {
 		changes = append(changes, op.restartAll)
 	}
@@ -183,6 +202,13 @@ func (op *operator) changeSafely(times int) {
 			pick(op.rand, changes)()
 			op.pause(20 * time.Second)
 		}
+	}
+}
+
+// deployNear replaces all servers of the near side, one at a time, unless there is only one.
+func (op *operator) deployNear() {
+	if near := op.servingOn(false); len(near) > 1 {
+		op.rollOut(some(op.rand, near, len(near)))
 	}
 }
 
@@ -225,16 +251,16 @@ func (op *operator) endAbsence() {
 	}
 
 	s := op.in(serving)[0]
-	op.oracle.checkRows(s.String(), &s.data)
+	op.oracle.checkRows(s.String(), s.table, &s.data)
 	for _, dev := range op.devices {
-		op.oracle.checkRows(dev.name, dev.data)
+		op.oracle.checkRows(dev.name, dev.table, dev.data)
 		op.switchOff(dev, op.oneIn(2))
 	}
 
 	// The devices never return. Other outages may lose rows, so the next absence starts over.
 	op.devices = nil
-	op.client.near = side{}
-	op.client.far = side{}
+	op.batch = batch{}
+	op.client.forgetRows()
 	clear(op.oracle.rows)
 	op.busySince = time.Now()
 }

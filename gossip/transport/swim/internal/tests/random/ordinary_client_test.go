@@ -23,6 +23,20 @@ type client struct {
 
 	changesRows bool
 	near, far   side
+	revokedAt   map[row]time.Time // when each row last got a short TTL
+	endings     map[row]string    // the receipts of the near side's changes that ended rows of the far side
+}
+
+func newClient(d *deployment, seed uint64) *client {
+	return &client{d: d, rand: rand.New(rand.NewPCG(seed, 4)), revokedAt: map[row]time.Time{}, endings: map[row]string{}}
+}
+
+// forgetRows ends the client's use of the current rows.
+func (c *client) forgetRows() {
+	c.near = side{}
+	c.far = side{}
+	clear(c.revokedAt)
+	clear(c.endings)
 }
 
 // step makes one second's calls.

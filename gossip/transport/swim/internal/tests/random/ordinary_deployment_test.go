@@ -37,6 +37,7 @@ type setup struct {
 	someStored byte // otherwise, machine i has one if bit i%8 is set
 	hasService bool // the only seed is a name for all running servers; see ordinary_seeds_test.go
 	autoscaled bool // each process has a new name
+	spaces     int  // the number of spaces for rows; the default is 1
 }
 
 // A release is a version of the service's configuration.
@@ -84,6 +85,7 @@ type server struct {
 	phase   phase
 	node    *gossip.Node // nil until Start has returned
 	data    model.Map[string]
+	table   table
 	log     fixture.Log
 	cancel  context.CancelFunc // interrupts Start and Synced
 	stopErr error              // the result of the call that stopped it
@@ -135,6 +137,7 @@ type deployment struct {
 }
 
 func newDeployment(t *testing.T, seed uint64, s setup) *deployment {
+	s.spaces = max(s.spaces, 1)
 	d := &deployment{
 		setup:   s,
 		release: goodRelease,
@@ -279,7 +282,7 @@ func (d *deployment) start(machines ...*machine) (started []*server) {
 	for _, m := range machines {
 		d.history.notef("%s starts", m.name)
 		h := &host{net: d.net, name: m.name, onClose: func() {}, fenced: d.release == fenced}
-		m.server = &server{machine: m, release: d.release, host: h}
+		m.server = &server{machine: m, release: d.release, host: h, table: make(table, d.spaces)}
 		started = append(started, m.server)
 	}
 	d.servers = append(d.servers, started...)
@@ -343,6 +346,7 @@ func (d *deployment) onStarted(ctx context.Context, s *server, node *gossip.Node
 	}
 	s.node = node
 	fixture.Must(d.t, node.Attach("data", &s.data))
+	fixture.Must(d.t, s.table.attachTo(node))
 
 	d.background(func() func() {
 		err := node.Synced(ctx)

@@ -26,17 +26,20 @@ type device struct {
 	name       string
 	node       *gossip.Node // nil while it is switched off
 	data       *model.Map[string]
+	table      table
 	isStopping bool
 	hangUp     context.CancelFunc // ends its stream; nil without one
 	isInSync   atomic.Bool        // its stream has completed the initial exchange
 	err        error              // the result of its latest stream
 }
 
+func (dev *device) isRunning() bool { return dev.node != nil && !dev.isStopping }
+
 // refresh limits a device to the rows that exist now, unless it is away.
 func (dev *device) refresh() {
 	if dev.hangUp != nil && dev.isInSync.Load() {
 		dev.rows = nil
-		dev.learn(dev.data)
+		dev.learn(dev.table)
 	}
 }
 
@@ -60,6 +63,8 @@ func (d *deployment) switchOn(dev *device) {
 	fixture.Must(d.t, err)
 	dev.data = new(model.Map[string])
 	fixture.Must(d.t, dev.node.Attach("data", dev.data))
+	dev.table = make(table, d.spaces)
+	fixture.Must(d.t, dev.table.attachTo(dev.node))
 }
 
 // switchOff stops a device, with Leave or as in a power failure. Its stream may still be open.
@@ -86,6 +91,12 @@ func (d *deployment) switchOff(dev *device, leaves bool) {
 
 // connect opens a stream between a device and a server, and does not wait for it.
 func (d *deployment) connect(dev *device, s *server, isLive bool) {
+	here, there := net.Pipe()
+	d.connectOver(here, there, dev, s, isLive)
+}
+
+// connectOver is like connect, but takes the device's and the server's end of the link.
+func (d *deployment) connectOver(here, there net.Conn, dev *device, s *server, isLive bool) {
 	d.disconnect(dev)
 	d.switchOn(dev)
 	d.history.notef("%s syncs with %s (live: %t)", dev.name, s, isLive)
@@ -96,7 +107,6 @@ func (d *deployment) connect(dev *device, s *server, isLive bool) {
 	node := dev.node
 	inSync := func() { dev.isInSync.Store(true) }
 	d.background(func() func() {
-		here, there := net.Pipe()
 		served := make(chan error)
 		go func() { served <- s.node.Sync(ctx, there, gossip.SyncConfig{Live: isLive, Client: true}) }()
 		err := node.Sync(ctx, here, gossip.SyncConfig{Live: isLive, InSync: inSync})
@@ -126,7 +136,12 @@ func (d *deployment) disconnect(dev *device) {
 // visit syncs a device with a server once, and returns the errors of both ends.
 func (d *deployment) visit(dev *device, s *server) error {
 	d.connect(dev, s, false)
+	d.awaitVisit(dev)
+	return dev.err
+}
+
+// awaitVisit waits for the end of a device's stream, and ends it after visitTimeout.
+func (d *deployment) awaitVisit(dev *device) {
 	d.waitUntil(visitTimeout, func() bool { return dev.hangUp == nil })
 	d.disconnect(dev)
-	return dev.err
 }

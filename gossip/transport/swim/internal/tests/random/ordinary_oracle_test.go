@@ -17,15 +17,16 @@ import (
 // cluster, or of the rule that a delete wins; see avoidLimits and ordinary_absence_test.go.
 
 const (
-	lostWrite    rule = "lost write"
-	lostDelete   rule = "lost delete"
-	silentLoss   rule = "silent loss"
-	falseLoss    rule = "false report of a loss"
-	falseSync    rule = "false sync"
-	falseAwait   rule = "false Await"
-	falseConfirm rule = "false Confirm"
-	stalledCall  rule = "stalled call"
-	failedCall   rule = "failed call"
+	lostWrite      rule = "lost write"
+	lostDelete     rule = "lost delete"
+	lostRevocation rule = "lost revocation"
+	silentLoss     rule = "silent loss"
+	falseLoss      rule = "false report of a loss"
+	falseSync      rule = "false sync"
+	falseAwait     rule = "false Await"
+	falseConfirm   rule = "false Confirm"
+	stalledCall    rule = "stalled call"
+	failedCall     rule = "failed call"
 )
 
 // callTimeout bounds a write, Confirm, or Await within a connected majority.
@@ -54,7 +55,7 @@ func receiptOf(key string) string { return "deleted/" + key }
 type outcomes struct {
 	d       *deployment
 	entries map[string]*entry
-	rows    map[string]*rowWrite
+	rows    map[row]*rowWrite
 	disks   map[*machine]map[string]string // what each stored machine showed when it last stopped
 	main    *island                        // the island of all servers before the current outage
 
@@ -62,7 +63,7 @@ type outcomes struct {
 }
 
 func newOutcomes(d *deployment) *outcomes {
-	return &outcomes{d: d, entries: map[string]*entry{}, rows: map[string]*rowWrite{}, disks: map[*machine]map[string]string{}}
+	return &outcomes{d: d, entries: map[string]*entry{}, rows: map[row]*rowWrite{}, disks: map[*machine]map[string]string{}}
 }
 
 func (o *outcomes) failf(r rule, format string, args ...any) {
@@ -293,9 +294,9 @@ func (o *outcomes) checkStall(p probe, err error) {
 // disagreement returns a server whose data differs from that of the first, or nil.
 func (o *outcomes) disagreement() *server {
 	servers := o.d.in(serving)
-	first := servers[0].lastingData()
+	first, firstRows := servers[0].lastingData(), servers[0].table.all("")
 	for _, s := range servers {
-		isEqual := maps.Equal(first, s.lastingData())
+		isEqual := maps.Equal(first, s.lastingData()) && maps.Equal(firstRows, s.table.all(""))
 		if !isEqual || len(s.livePeers()) != len(servers)-1 || !s.node.Status().Clean {
 			return s
 		}
@@ -303,10 +304,10 @@ func (o *outcomes) disagreement() *server {
 	return nil
 }
 
-// lastingData returns the keys of s that do not expire during a run.
+// lastingData returns the keys in s.data that do not expire.
 func (s *server) lastingData() map[string]string {
 	data := map[string]string{}
-	for _, prefix := range []string{"k", receiptOf(""), rowPrefix} {
+	for _, prefix := range []string{"k", receiptOf("")} {
 		maps.Insert(data, s.data.Prefix(prefix))
 	}
 	return data

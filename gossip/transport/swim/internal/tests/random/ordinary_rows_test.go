@@ -3,28 +3,123 @@
 package random
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Rows are the keys that all sides of an absence set and delete, again and again. Their rule is
-// plain last-writer-wins.
+// Rows are the keys that all sides of an absence set, delete, and revoke with a short TTL, again
+// and again. Their rule is plain last-writer-wins: once the latest value has expired, the row is
+// gone.
 
 const (
 	rowPrefix = "row"
-	rowTTL    = 365 * day // no row expires, because an expired value wins only within Config.RemoveAfter
+	padding   = "." // repeated at the end of a long key
+
+	longTTL     = 365 * day   // outlasts every run
+	maxShortTTL = time.Minute // ends long before the rows are checked
 )
+
+// A row is a key in one of the service's spaces.
+type row struct {
+	space int
+	key   string
+}
+
+func (r row) String() string {
+	return fmt.Sprintf("%s in %s", strings.TrimRight(r.key, padding), spaceName(r.space))
+}
+
+func compareRows(a, b row) int {
+	return cmp.Or(cmp.Compare(a.space, b.space), cmp.Compare(a.key, b.key))
+}
+
+func spaceName(i int) string { return fmt.Sprint("rows-", i) }
+
+// A table holds a node's rows, in one map for each space.
+type table []model.Map[string]
+
+func (t table) attachTo(node *gossip.Node) error {
+	for i := range t {
+		if err := node.Attach(spaceName(i), &t[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// get returns the value of a row, or "" if it has none.
+func (t table) get(r row) string {
+	value, _ := t[r.space].Get(r.key)
+	return value
+}
+
+func (t table) shows(r row) bool { return t.get(r) != "" }
+
+// all returns the values of the rows whose keys have a prefix.
+func (t table) all(prefix string) map[row]string {
+	values := map[row]string{}
+	for i := range t {
+		for key, value := range t[i].Prefix(prefix) {
+			values[row{i, key}] = value
+		}
+	}
+	return values
+}
+
+// A rowChange sets or deletes a row.
+type rowChange struct {
+	value        string        // empty for a delete
+	ttl          time.Duration // 0 for a permanent value
+	deletesFirst bool          // a delete directly precedes the value
+}
+
+// endsRow reports whether the row is gone after the change, at once or after a short TTL.
+func (ch rowChange) endsRow() bool { return ch.value == "" || (ch.ttl > 0 && ch.ttl <= maxShortTTL) }
+
+func (ch rowChange) String() string {
+	if ch.value == "" {
+		return "delete"
+	}
+
+	text := fmt.Sprintf("value %q", ch.value)
+	if ch.ttl > 0 {
+		text += fmt.Sprint(" with a TTL of ", ch.ttl)
+	}
+	if ch.deletesFirst {
+		text = "delete and " + text
+	}
+	return text
+}
+
+func (ch rowChange) apply(ctx context.Context, data *model.Map[string], key string) error {
+	if ch.deletesFirst {
+		if err := data.Delete(ctx, key); err != nil {
+			return err
+		}
+	}
+
+	switch {
+	case ch.value == "":
+		return data.Delete(ctx, key)
+	case ch.ttl > 0:
+		return data.SetTTL(ctx, key, ch.value, ch.ttl)
+	}
+	return data.Set(ctx, key, ch.value)
+}
 
 // A rowWrite is the latest change of a row.
 type rowWrite struct {
+	change rowChange
 	at     time.Time
 	writer string
-	value  string // empty for a delete
 
 	// A server follows each change with a write of a receipt, as it does for other deletes. A
 	// device needs none, because it never loses its state.
@@ -34,32 +129,51 @@ type rowWrite struct {
 // A side holds the rows that a device, or the servers on one side of the partition, may change:
 // those that existed when it went away, and those that it has created since. So no two sides create
 // the same key during an absence. A delete of such a key need not win.
-type side struct{ rows []string }
+type side struct{ rows []row }
 
 // learn adds the rows that a node shows.
-func (s *side) learn(data *model.Map[string]) {
-	for key := range data.Prefix(rowPrefix) {
-		if !slices.Contains(s.rows, key) {
-			s.rows = append(s.rows, key)
+func (s *side) learn(t table) {
+	for _, r := range slices.SortedFunc(maps.Keys(t.all(rowPrefix)), compareRows) {
+		if !slices.Contains(s.rows, r) {
+			s.rows = append(s.rows, r)
 		}
 	}
+}
+
+// keepShown removes the rows that a node does not show. A side goes away anew after each return,
+// however brief, so it keeps only the rows that exist at both ends.
+func (s *side) keepShown(t table) {
+	s.rows = slices.DeleteFunc(s.rows, func(r row) bool { return !t.shows(r) })
 }
 
 // changeRows makes one change on each side.
 func (c *client) changeRows() {
 	if s := c.pickOnSide(false); s != nil {
-		c.near.learn(&s.data)
-		c.changeRowOn(s, &c.near)
+		c.changeNearRow(s)
 	}
 	if s := c.pickOnSide(true); s != nil {
-		c.changeRowOn(s, &c.far)
+		r, ch := c.pickChange(&c.far, s.table.shows)
+		c.writeRowsOn(s, ch, r)
 	}
 
 	for _, dev := range c.d.devices {
 		dev.refresh()
-		if dev.node != nil && !dev.isStopping {
-			c.changeRow(dev.name, dev.data, &dev.side)
+		if dev.isRunning() {
+			r, ch := c.pickChange(&dev.side, dev.table.shows)
+			c.writeRows(dev.name, dev.table, ch, r)
 		}
+	}
+}
+
+// changeNearRow makes a change on a server of the near side. That server also knows of a row that
+// it does not show, if its side has ended the row while the far side has it.
+func (c *client) changeNearRow(s *server) {
+	c.near.learn(s.table)
+	r, ch := c.pickChange(&c.near, func(r row) bool { return s.table.shows(r) || s.shows(c.endings[r]) })
+
+	w := c.writeRowsOn(s, ch, r)
+	if w != nil && ch.endsRow() && slices.Contains(c.far.rows, r) {
+		c.endings[r] = w.receipt
 	}
 }
 
@@ -72,68 +186,108 @@ func (c *client) pickOnSide(isCutOff bool) *server {
 	return pick(c.rand, servers)
 }
 
-func (c *client) changeRowOn(s *server, from *side) {
-	w := c.changeRow(s.String(), &s.data, from)
+// pickChange picks one of a side's rows, or adds a new one, and picks a change for it. isKnown
+// reports whether the writer has a value or a tombstone of a row.
+//
+// Every row begins with a long life, and only a writer that knows of the row, or has just deleted
+// it, gives it a short TTL. So each short TTL shortens a life, or renews a value that did. An
+// ordinary renewal need not outlast a longer life that only an absent node knows of.
+func (c *client) pickChange(from *side, isKnown func(row) bool) (row, rowChange) {
+	if len(from.rows) < 10 || c.rand.IntN(4) == 0 {
+		r := row{space: c.rand.IntN(c.d.spaces), key: c.newKey(rowPrefix)}
+		from.rows = append(from.rows, r)
+		return r, c.longValue()
+	}
+
+	r := pick(c.rand, from.rows)
+	if c.rand.IntN(4) == 0 {
+		r = c.pickRevoked(from.rows, r)
+	}
+	if c.rand.IntN(5) < 2 {
+		return r, c.longValue()
+	}
+	return r, c.ending(isKnown(r))
+}
+
+// pickRevoked returns one of the rows that got a short TTL within the last maxShortTTL, so that
+// such values are often renewed. If there is none, it returns the fallback.
+func (c *client) pickRevoked(rows []row, fallback row) row {
+	revoked := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return time.Since(c.revokedAt[r]) > maxShortTTL })
+	if len(revoked) == 0 {
+		return fallback
+	}
+	return pick(c.rand, revoked)
+}
+
+// longValue returns a change to a value that outlasts the run.
+func (c *client) longValue() rowChange {
+	return rowChange{value: c.newKey("v"), ttl: pick(c.rand, []time.Duration{0, 0, longTTL})}
+}
+
+// ending returns a delete, or a change to a value with a short TTL; see pickChange.
+func (c *client) ending(isKnown bool) rowChange {
+	if c.rand.IntN(5) < 2 {
+		return rowChange{}
+	}
+	return rowChange{
+		value:        c.newKey("v"),
+		ttl:          pick(c.rand, []time.Duration{time.Second, 10 * time.Second, maxShortTTL}),
+		deletesFirst: !isKnown || c.rand.IntN(4) == 0,
+	}
+}
+
+// writeRowsOn is like writeRows, but for a server, which adds a receipt.
+func (c *client) writeRowsOn(s *server, ch rowChange, rows ...row) *rowWrite {
+	w := c.writeRows(s.String(), s.table, ch, rows...)
 	if w != nil {
 		w.receipt = c.newKey("k")
 		c.set(s, w.receipt)
 	}
-}
-
-// changeRow sets or deletes one of a side's rows, or creates a new one. It returns nil if it has
-// changed nothing.
-func (c *client) changeRow(writer string, data *model.Map[string], from *side) *rowWrite {
-	isNew := len(from.rows) < 10 || c.rand.IntN(4) == 0
-	if isNew {
-		from.rows = append(from.rows, c.newKey(rowPrefix))
-	}
-	key := from.rows[len(from.rows)-1]
-	if !isNew {
-		key = pick(c.rand, from.rows)
-	}
-	if last := c.d.oracle.rows[key]; last != nil && time.Since(last.at) < time.Second {
-		return nil // neither change would clearly be the later one
-	}
-
-	w := &rowWrite{at: time.Now(), writer: writer}
-	if isNew || c.rand.IntN(2) == 0 {
-		w.value = c.newKey("v")
-	}
-	hasTTL := c.rand.IntN(3) == 0
-	change := func(ctx context.Context) error {
-		switch {
-		case w.value == "":
-			return data.Delete(ctx, key)
-		case hasTTL:
-			return data.SetTTL(ctx, key, w.value, rowTTL)
-		}
-		return data.Set(ctx, key, w.value)
-	}
-	if !c.write(writer, change) {
-		return nil
-	}
-
-	c.d.oracle.rows[key] = w
-	c.trace("%s changes %s to %q", writer, key, w.value)
 	return w
 }
 
-// checkRows checks that a node shows the latest change of each row. If the receipt of that change
-// is gone, checkEntry decides whether the change could be lost.
-func (o *outcomes) checkRows(name string, data *model.Map[string]) {
-	for _, key := range slices.Sorted(maps.Keys(o.rows)) {
-		w := o.rows[key]
-		got, _ := data.Get(key)
-		_, hasReceipt := data.Get(w.receipt)
-		if got == w.value || (w.receipt != "" && !hasReceipt) {
+// writeRows makes the same change to several rows. It returns nil if it has changed none.
+func (c *client) writeRows(writer string, t table, ch rowChange, rows ...row) (written *rowWrite) {
+	w := &rowWrite{change: ch, writer: writer}
+	for _, r := range rows {
+		if last := c.d.oracle.rows[r]; last != nil && time.Since(last.at) < time.Second {
+			continue // neither change would clearly be the later one
+		}
+		if !c.write(writer, func(ctx context.Context) error { return ch.apply(ctx, &t[r.space], r.key) }) {
 			continue
 		}
 
-		change := fmt.Sprintf("%s at %.0f", w.writer, w.at.Sub(o.d.history.begin).Seconds())
-		if w.value == "" {
-			o.failf(lostDelete, "%s shows %q for %s, want the later delete by %s", name, got, key, change)
-		} else {
-			o.failf(lostWrite, "%s shows %q for %s, want the later %q by %s", name, got, key, w.value, change)
+		w.at = time.Now()
+		c.d.oracle.rows[r] = w
+		if ch.value != "" && ch.endsRow() {
+			c.revokedAt[r] = w.at
 		}
+		c.trace("%s writes %v: %v", writer, r, ch)
+		written = w
+	}
+	return written
+}
+
+// checkRows checks that a node shows the latest change of each row. All short TTLs must have ended.
+// If the receipt of a change is gone from data, checkEntry decides whether the change could be
+// lost.
+func (o *outcomes) checkRows(name string, t table, data *model.Map[string]) {
+	for _, r := range slices.SortedFunc(maps.Keys(o.rows), compareRows) {
+		w := o.rows[r]
+		want, broken := w.change.value, lostWrite
+		switch {
+		case w.change.value == "":
+			broken = lostDelete
+		case w.change.endsRow():
+			want, broken = "", lostRevocation
+		}
+
+		got := t.get(r)
+		_, hasReceipt := data.Get(w.receipt)
+		if got == want || (w.receipt != "" && !hasReceipt) {
+			continue
+		}
+		at := w.at.Sub(o.d.history.begin).Seconds()
+		o.failf(broken, "%s shows %q for %v, despite the later %v by %s at %.0f", name, got, r, w.change, w.writer, at)
 	}
 }

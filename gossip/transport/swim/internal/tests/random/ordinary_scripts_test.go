@@ -11,12 +11,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-// ordinaryScripts are the outages that TestOrdinaryUse always plays.
-var ordinaryScripts = []struct {
+// An ordinaryScript is a fixed history for TestOrdinaryUse.
+type ordinaryScript struct {
 	name  string
 	setup setup
 	play  func(*operator)
-}{
+}
+
+// ordinaryScripts are the outages that TestOrdinaryUse plays by default.
+var ordinaryScripts = []ordinaryScript{
 	{"rollout without DNS", setup{size: 3, hasService: true, autoscaled: true}, playRolloutWithoutDNS},
 	{"rollout with wrong names", setup{size: 3, hasService: true, autoscaled: true}, playRollout(wrongNames)},
 	{"rollout with wrong port", setup{size: 3, hasService: true, autoscaled: true}, playRollout(wrongPort)},
@@ -30,6 +33,14 @@ var ordinaryScripts = []struct {
 	{"dead voter after both collect", setup{size: 3, hasService: true}, playBlockedMerge},
 	{"server leaves for weeks", setup{size: 3, stored: true}, playWeeksAway},
 	{"shutdowns with one directory", setup{size: 4, someStored: 1, hasService: true}, playShutdowns},
+}
+
+// absenceScripts take their place with -absences.
+var absenceScripts = []ordinaryScript{
+	{"revocations", setup{size: 3, hasService: true}, playRevocations},
+	{"brief return", setup{size: 3, hasService: true}, playBriefReturn},
+	{"turnover between deploys", setup{size: 3, hasService: true}, playTurnover},
+	{"deploys with many spaces", setup{size: 3, hasService: true, autoscaled: true, spaces: manySpaces}, playManySpaces},
 }
 
 // playRollout returns a script that tries to replace all servers with a bad release. The data must
@@ -167,15 +178,80 @@ func playBlockedMerge(op *operator) {
 	op.recover()
 }
 
-// A server leaves, restarts alone, and returns after weeks.
+// A server leaves, restarts alone, and returns after weeks. The others revoke a row that it has
+// renewed.
 func playWeeksAway(op *operator) {
+	op.createBatch(4, 0)
 	op.beginAbsence()
 	op.changeRows(func() {
 		op.leaveAndRestartAway(op.servers[2])
+		op.renewBatch()
 		op.fillMargin()
+		op.endBatch(op.servers[0], 1, rowChange{value: "revoked", ttl: 10 * time.Second})
 		op.wait(30 * time.Second)
 	})
 	op.shutDown(maxShutdown)
+	op.idle(minIdle)
+	op.endAbsence()
+}
+
+// awayWithBatch creates a batch, and cuts off a server, which then renews some of the rows.
+func (op *operator) awayWithBatch(count, keySize int) {
+	op.createBatch(count, keySize)
+	op.beginAbsence()
+	op.cutOffRunning(op.servers[2])
+	op.wait(20 * time.Second) // the others notice the failure
+	op.renewBatch()
+}
+
+// The near side shortens the lives of renewed rows in each way, and deploys while they expire.
+func playRevocations(op *operator) {
+	op.awayWithBatch(12, 0)
+	s := op.servers[0]
+	renewed := op.batch.rows[0]
+	op.endBatch(s, 2, rowChange{value: "revoked", ttl: 10 * time.Second})
+	op.endBatch(s, 1, rowChange{value: "deleted", ttl: 10 * time.Second, deletesFirst: true})
+	op.client.writeRowsOn(op.servers[1], rowChange{value: "renewed", ttl: maxShortTTL}, renewed)
+	op.deployNear()
+	op.idle(minIdle)
+	op.endAbsence()
+}
+
+// The near side deletes nearly all of its data. The absent server then returns, but delivers
+// nothing.
+func playBriefReturn(op *operator) {
+	op.awayWithBatch(40, longKeySize)
+	op.endBatch(op.servers[0], 40, rowChange{})
+	op.idle(minIdle)
+	op.healBriefly(0)
+	op.idle(time.Minute)
+	op.endAbsence()
+}
+
+// The near side replaces all rows three times. After a deploy, no server can tell which rows the
+// absent one has seen.
+func playTurnover(op *operator) {
+	const count = 15
+	op.awayWithBatch(count, longKeySize)
+	for range 3 {
+		s := op.client.pickOnSide(false)
+		op.endBatch(s, count, rowChange{})
+		op.extendBatch(s, count)
+		op.deployNear()
+	}
+	op.idle(minIdle)
+	op.endAbsence()
+}
+
+// Each of many short-lived servers deletes one row in every space.
+func playManySpaces(op *operator) {
+	const servers = 10
+	op.awayWithBatch(servers*op.spaces, 0)
+	for range servers {
+		s := op.servingOn(false)[0] // the oldest
+		op.endBatch(s, op.spaces, rowChange{})
+		op.replace(s)
+	}
 	op.idle(minIdle)
 	op.endAbsence()
 }
