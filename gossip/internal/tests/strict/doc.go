@@ -41,6 +41,12 @@
 // loses its disk. With the smallest DeadMargin, only keys that existed before the first fault are
 // deleted in this way.
 //
+// In the profile "long_absence", one node stays away under the same conditions. The others are
+// deployed meanwhile, and it may restart, or return too briefly to deliver its writes. The keys
+// that existed when it went away are spread over up to 60 maps. Any node changes them, whatever it
+// shows: it overwrites a key, deletes it, revokes it through a short TTL, deletes it and then writes
+// it with a TTL, or renews such a value. The later change must win, even once it has expired.
+//
 // # Confirm
 //
 // Some writers call Confirm with Live, under all faults. Right after the event that lets a call
@@ -79,8 +85,11 @@
 //
 //   - The last rule applies only if no clock was wrong ("After a write from the future").
 //   - Every node returns in the end, and at most one disk is lost (W1, D2).
-//   - Apart from the deletes in "late_writes", a node changes an existing key only if it shows the
-//     key's last change (D5).
+//   - Apart from "late_writes" and "long_absence", a node changes an existing key only if it shows
+//     the key's last change (D5).
+//   - A node that may lack a key's last change writes it with a TTL only if no earlier write lasts
+//     longer, or if the value that it replaces lasts longer or has itself shortened the key's life
+//     ("Exceptions for deletes").
 //   - One clock is set wrong, once, and is corrected before the final check ("Clocks", D10). No
 //     other node changes a key after that clock's node has (D5). In such a run, a deleted or
 //     expired key is written again only by the node that changed it last ("Clock tolerance").

@@ -117,10 +117,14 @@ func (c *cluster) crash() {
 
 func (c *cluster) leave() {
 	if n := c.randomUpNode(); c.mayStop(n) {
-		c.endStreams(n)
-		c.Leave(n)
-		c.members.leave(n, c.elapsed())
+		c.leaveNode(n)
 	}
+}
+
+func (c *cluster) leaveNode(n *sim.Node) {
+	c.endStreams(n)
+	c.Leave(n)
+	c.members.leave(n, c.elapsed())
 }
 
 func (c *cluster) restartAny() {

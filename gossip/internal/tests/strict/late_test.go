@@ -20,7 +20,7 @@ const oldKeys = 20
 // writeLate spreads some keys. Under the faults of the profile, the nodes then overwrite them, and
 // delete those whose last write they lack.
 func (c *cluster) writeLate() error {
-	if err := c.spreadOldKeys(); err != nil {
+	if err := c.spreadOldKeys(oldKeys); err != nil {
 		return err
 	}
 
@@ -38,7 +38,7 @@ func (c *cluster) writeLate() error {
 }
 
 // spreadOldKeys creates the old keys, and waits until every node has them.
-func (c *cluster) spreadOldKeys() error {
+func (c *cluster) spreadOldKeys(count int) error {
 	if err := c.reunite(); err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (c *cluster) spreadOldKeys() error {
 		return err
 	}
 
-	for range oldKeys {
+	for range count {
 		n := c.randomUpNode()
 		k := c.workload.newKey(n)
 		k.isOld = true

@@ -43,6 +43,7 @@ type change struct {
 	isForgotten bool // its node has lost its disk since
 	isImplied   bool // it is the end of a process, and not a call
 	followsTTL  bool // the removed values had expired, so the call did not remove them
+	shortens    bool // it has certainly shortened the key's life, or has renewed a value that did
 }
 
 // A key records the changes of one key. It never gets the same value twice.

@@ -36,6 +36,10 @@ const (
 	expiryKept          = "write that keeps an expiry time"
 	eventTruncated      = "log event truncated"
 	lateWriteDeleted    = "delete by a node that lacks the last write"
+	lateWriteShortened  = "life shortened by a node that lacks the last write"
+	shortenedRenewed    = "renewal of a value that shortened its key's life"
+	deployWhileAway     = "deploy while a node is away"
+	briefReturn         = "return that is too brief to deliver the writes"
 
 	confirmed            = "Live confirmed"
 	confirmedWithFailed  = "Live confirmed while a failed member lacked the writes"
@@ -72,7 +76,7 @@ func (cov *coverage) check(t *testing.T) {
 	}
 	for _, event := range []string{
 		"retire", "replica vanished", "exclusion without a majority", "late attach", "update expired", "dead update removed",
-		lateWriteDeleted,
+		lateWriteDeleted, lateWriteShortened, shortenedRenewed, deployWhileAway, briefReturn,
 		writeAfterDelete, writeAfterExpiry, expiryKept, eventTruncated,
 		confirmed, confirmedWithFailed, confirmedByFew, confirmedAfterSync,
 		blockedWhileOutvoted, blockedWhileAlone,

@@ -4,6 +4,7 @@ package strict
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -62,6 +63,16 @@ const firstRune = 0x10000
 type event struct {
 	Key   string
 	Value int
+}
+
+// manyMaps returns the given number of maps, each in a space of its own.
+func manyMaps(count int) (types []*dataType) {
+	for i := range count {
+		t := *dataTypes[0]
+		t.space = fmt.Sprint(t.space, i)
+		types = append(types, &t)
+	}
+	return types
 }
 
 var dataTypes = []*dataType{
