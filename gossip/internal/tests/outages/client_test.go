@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -94,9 +95,14 @@ func (c *client) step() {
 func (c *client) createKeys() {
 	for i := range c.workloads {
 		w := &c.workloads[i]
+		if w.isStock && c.oracle.hasHadOutage() {
+			continue
+		}
+
 		for range w.rate / ticksPerSecond {
 			c.keys++
 			key := fmt.Sprintf("%s/%036d", w.name, c.keys) // as long as a UUID
+			key += strings.Repeat(" ", w.keyPadding)
 			c.schedule(task{key: key, workload: w, plan: w.plan(c.rand)})
 		}
 	}
@@ -112,6 +118,7 @@ func (c *client) schedule(next task) {
 
 // route chooses a node for a request.
 func (c *client) route(nodes []*node, next task) *node {
+	nodes = next.plan[0].side.choose(nodes)
 	offset := c.rand.IntN(len(nodes))
 	if c.rand.Float64() >= next.workload.affinity {
 		return nodes[offset]
@@ -125,30 +132,50 @@ func (c *client) route(nodes []*node, next task) *node {
 	return nodes[offset]
 }
 
+// choose returns the nodes that are on this side, or all nodes if there are none.
+func (s side) choose(nodes []*node) []*node {
+	if s == anySide {
+		return nodes
+	}
+
+	isElsewhere := func(n *node) bool { return n.cutOff != (s == minoritySide) }
+	chosen := slices.DeleteFunc(slices.Clone(nodes), isElsewhere)
+	if len(chosen) == 0 {
+		return nodes
+	}
+	return chosen
+}
+
 // send sends the first request of a task, and tells the oracle.
 func (c *client) send(ctx context.Context, n *node, next task) {
 	req := next.plan[0]
-	label := c.oracle.nextLabel(next.key)
-	var err error
-	switch {
-	case req.delete:
-		err = n.data.Delete(ctx, next.key)
-	case req.ttl > 0:
-		err = n.data.SetTTL(ctx, next.key, pad(label, next.workload.size), req.ttl)
-	default:
-		err = n.data.Set(ctx, next.key, pad(label, next.workload.size))
-	}
-	if err != nil {
-		c.t.Fatalf("%s %s: request %+v for %s: %v", timestamp(time.Now()), n, req, next.key, err)
-	}
-	c.oracle.record(next.key, operation{
-		label:  label,
+	op := operation{
+		label:  c.oracle.nextLabel(next.key),
 		at:     time.Now(),
 		node:   n.name,
 		cutOff: n.cutOff,
 		delete: req.delete,
 		ttl:    req.ttl,
-	})
+	}
+	if op.ttl > 0 {
+		op = c.oracle.keepPromised(next.key, op, read(n, next.key))
+	}
+
+	var err error
+	switch m := n.mapOf(next.key); {
+	case op.delete:
+		err = m.Delete(ctx, next.key)
+	case op.ttl > 0:
+		err = m.SetTTL(ctx, next.key, pad(op.label, next.workload.size), op.ttl)
+	default:
+		err = m.Set(ctx, next.key, pad(op.label, next.workload.size))
+	}
+	if err != nil {
+		c.t.Fatalf("%s %s: request %+v for %s: %v", timestamp(time.Now()), n, req, next.key, err)
+	}
+
+	op.at = time.Now() // the call may have waited
+	c.oracle.record(next.key, op)
 }
 
 // pad returns a value of the given size that starts with a label.
@@ -156,7 +183,7 @@ func pad(label string, size int) string { return label + strings.Repeat(" ", siz
 
 // read returns the label of the value that a node shows, or absent.
 func read(n *node, key string) string {
-	value, ok := n.data.Get(key)
+	value, ok := n.mapOf(key).Get(key)
 	if !ok {
 		return absent
 	}

@@ -5,6 +5,7 @@ package outages
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"log/slog"
 	"path/filepath"
 	"slices"
@@ -27,8 +28,9 @@ const removeAfter = 10 * time.Minute
 // A setup describes a cluster. All other settings are the defaults.
 type setup struct {
 	nodes   int
+	spaces  int  // the number of maps that share the keys; 0 means one
 	stored  bool // the nodes and their groups have directories
-	inGroup bool // the map is in a group that all nodes join
+	inGroup bool // the maps are in a group that all nodes join
 }
 
 // A cluster is a set of running nodes and their network.
@@ -45,14 +47,20 @@ type cluster struct {
 type node struct {
 	name    string
 	process *gossip.Node
-	replica *gossip.Node // holds data: either process, or its group
-	data    model.Map[string]
+	replica *gossip.Node // holds the maps: either process, or its group
+	maps    []model.Map[string]
 
 	serving bool // it receives requests
 	cutOff  bool // it is on the smaller side of the partition
 }
 
 func (n *node) String() string { return n.name }
+
+// mapOf returns the map to which a key belongs.
+func (n *node) mapOf(key string) *model.Map[string] {
+	hash := crc32.ChecksumIEEE([]byte(key))
+	return &n.maps[hash%uint32(len(n.maps))]
+}
 
 func newCluster(t *testing.T, s setup, seed uint64) *cluster {
 	c := &cluster{t: t, setup: s, dir: t.TempDir()}
@@ -83,7 +91,7 @@ func (c *cluster) path(name, subdirectory string) string {
 	return filepath.Join(c.dir, name, subdirectory)
 }
 
-// start starts a process. Its map is not usable until attach has returned.
+// start starts a process. Its maps are not usable until attach has returned.
 func (c *cluster) start(name string) *node {
 	endpoint, err := c.net.Join(name)
 	fixture.Must(c.t, err)
@@ -95,11 +103,12 @@ func (c *cluster) start(name string) *node {
 	})
 	fixture.Must(c.t, err)
 	n := &node{name: name, process: process, replica: process}
+	n.maps = make([]model.Map[string], max(1, c.setup.spaces))
 	c.nodes = append(c.nodes, n)
 	return n
 }
 
-// attach attaches the node's map, and waits until it is synced. It may run on another goroutine.
+// attach attaches the node's maps, and waits until it is synced. It may run on another goroutine.
 func (c *cluster) attach(ctx context.Context, n *node) error {
 	if c.setup.inGroup {
 		host, err := group.OpenWith(ctx, n.process, group.HostConfig{Dir: c.path(n.name, "groups"), Logger: c.logger(n.name)})
@@ -112,8 +121,10 @@ func (c *cluster) attach(ctx context.Context, n *node) error {
 		}
 		n.replica = joined.Node
 	}
-	if err := n.replica.Attach("data", &n.data); err != nil {
-		return err
+	for i := range n.maps {
+		if err := n.replica.Attach(fmt.Sprint("data", i), &n.maps[i]); err != nil {
+			return err
+		}
 	}
 	return n.replica.Synced(ctx)
 }
@@ -146,6 +157,13 @@ func (c *cluster) heal() {
 	c.net.Heal()
 	for _, n := range c.nodes {
 		n.cutOff = false
+	}
+}
+
+// limitMinority limits the bandwidth of the nodes that are cut off. Zero removes the limit.
+func (c *cluster) limitMinority(bitsPerSecond int64) {
+	for _, n := range c.minority() {
+		c.net.SetBandwidth(n.name, bitsPerSecond)
 	}
 }
 

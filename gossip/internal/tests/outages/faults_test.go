@@ -28,6 +28,7 @@ func (r *run) outage(minority []*node, d time.Duration, events ...event) {
 	start := time.Now()
 	r.logf("cut off %v for %v", minority, d)
 	r.cluster.partition(minority)
+	r.oracle.beginOutage()
 	for _, n := range minority {
 		n.serving = true
 	}
@@ -40,10 +41,10 @@ func (r *run) outage(minority []*node, d time.Duration, events ...event) {
 	}
 	r.client.serve(d - time.Since(start))
 	if d < removeAfter && time.Since(start) >= removeAfter {
-		r.t.Fatalf("an outage of %v has lasted %v, so deletes would not be checked", d, time.Since(start))
+		r.t.Fatalf("an outage of %v has lasted %v, so some deletes would not be checked", d, time.Since(start))
 	}
 
-	ofMinority, ofMajority := r.oracle.endOutage(start, r.cluster.nodes)
+	ofMinority, ofMajority := r.oracle.endOutage(r.cluster.nodes)
 	r.logf("heal; deletes must beat %d late writes of the minority, and %d of the majority", ofMinority, ofMajority)
 	if ofMinority == 0 {
 		r.t.Error("the outage has no late write, so it tests nothing")
@@ -140,6 +141,22 @@ func kill(r *run, n *node) {
 // wait lets time pass before the next event.
 func wait(d time.Duration) event {
 	return func(r *run) { r.client.serve(d) }
+}
+
+// returnBriefly reconnects the minority for a moment, over a slow line. The others see that it is
+// alive, but few of its writes arrive.
+func returnBriefly(d time.Duration, bitsPerSecond int64) event {
+	return func(r *run) {
+		minority := r.cluster.minority()
+		r.logf("%v return for %v, at %d bit/s", minority, d, bitsPerSecond)
+		r.cluster.limitMinority(bitsPerSecond)
+		r.cluster.net.Heal()
+		r.client.serve(d)
+
+		r.cluster.partition(minority)
+		r.cluster.limitMinority(0)
+		r.client.serve(detectAfter)
+	}
 }
 
 // restartOne restarts one node of the majority, so that it may hold other tombstones than its peers.

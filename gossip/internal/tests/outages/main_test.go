@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 type scenario struct {
 	name      string
 	setup     setup
-	workloads []workload // all write to the same map
+	workloads []workload // all write to the same maps
 	past      past
 	script    func(*run)
 }
@@ -69,7 +69,7 @@ func play(t *testing.T, s scenario, seed uint64) {
 	t.Parallel()
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("replay: go test -tags long ./gossip/internal/tests/outages -run %s -first %d", t.Name(), seed)
+			t.Logf("replay: go test -tags long,soak ./gossip/internal/tests/outages -run %s -first %d", t.Name(), seed)
 		}
 	})
 	bubble.Test(t, func(t *testing.T) {

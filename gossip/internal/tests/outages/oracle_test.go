@@ -16,6 +16,11 @@ const (
 
 	// deliveryTime is how long an operation may take to reach the connected nodes.
 	deliveryTime = 5 * time.Second
+
+	// newKeyRoom is the memory in which nodes must remember the deletes of keys that were created
+	// during a long outage. Each takes keyOverhead bytes besides its key, so about 4,000 fit.
+	newKeyRoom  = 1 << 20
+	keyOverhead = 200
 )
 
 // An operation is a write or delete that a node has accepted.
@@ -26,6 +31,10 @@ type operation struct {
 	cutOff bool
 	delete bool
 	ttl    time.Duration
+
+	// shortens is set if the write has certainly shortened the life of its key, as its node knew it,
+	// or has renewed a value that did.
+	shortens bool
 }
 
 // isLive reports whether the operation wrote a value that has not expired.
@@ -58,6 +67,10 @@ func (op operation) String() string {
 type history struct {
 	key string
 	ops []operation
+
+	// mayReturn is set if both sides created the key during an outage of at least removeAfter, and
+	// there were too many keys to remember all deletes. The nodes must still agree.
+	mayReturn bool
 }
 
 func (h *history) last() operation { return h.ops[len(h.ops)-1] }
@@ -69,11 +82,11 @@ func (h *history) isSettled(now time.Time) bool {
 	return !recent && !expiring
 }
 
-// isContested reports whether the key ends with a delete that must beat a live write from the other side of an
-// outage that lasted from start until now.
+// isContested reports whether the key ends with a delete or an expired value that must beat a live
+// write from the other side of an outage that lasted from start until now.
 func (h *history) isContested(start, now time.Time) bool {
 	last := h.last()
-	if !last.delete {
+	if last.isLive(now) {
 		return false
 	}
 	for _, op := range slices.Backward(h.ops) {
@@ -84,22 +97,33 @@ func (h *history) isContested(start, now time.Time) bool {
 	return false
 }
 
+// isCreatedTwice reports whether the key is newer than the start of an outage, and both sides have
+// changed it.
+func (h *history) isCreatedTwice(start time.Time) bool {
+	first := h.ops[0]
+	isAcross := func(op operation) bool { return op.cutOff != first.cutOff }
+	return !first.at.Before(start) && slices.ContainsFunc(h.ops, isAcross)
+}
+
 // An oracle decides what nodes must show, from the operations and the times of the outages alone.
 type oracle struct {
 	byKey     map[string]*history
 	histories []*history // in order of creation
+	weight    int        // the memory that the tombstones of all keys would take
 
-	// unprotectedUntil is the end of the latest outage of at least removeAfter. Earlier writes may undo deletes.
-	unprotectedUntil time.Time
+	outageStart time.Time // of the current or latest outage
+	isInOutage  bool
 
 	// guards lists the contested deletes that nodes had at the latest heal.
 	guards []guard
 }
 
-// A guard says that a node has a delete, so it must not show the key until the key is written again.
+// A guard says that a node has a delete or an expired value, so it must not show the key until the
+// key is written again.
 type guard struct {
 	node    *node
 	history *history
+	ops     int // the length of the history at the heal
 }
 
 func newOracle() *oracle { return &oracle{byKey: map[string]*history{}} }
@@ -119,20 +143,33 @@ func (o *oracle) record(key string, op operation) {
 		h = &history{key: key}
 		o.byKey[key] = h
 		o.histories = append(o.histories, h)
+		o.weight += len(key) + keyOverhead
 	}
 	h.ops = append(h.ops, op)
 }
 
-// endOutage records an outage that began at start. Call it just before the heal. It returns the numbers of writes
-// that a delete from the other side has to beat: those of the minority, and those of the majority.
-func (o *oracle) endOutage(start time.Time, nodes []*node) (ofMinority, ofMajority int) {
+// beginOutage records that an outage begins now.
+func (o *oracle) beginOutage() {
+	o.outageStart = time.Now()
+	o.isInOutage = true
+}
+
+func (o *oracle) hasHadOutage() bool { return !o.outageStart.IsZero() }
+
+// endOutage records the end of an outage. Call it just before the heal. It returns the numbers of
+// writes that a delete or an expired value from the other side has to beat: those of the minority,
+// and those of the majority.
+func (o *oracle) endOutage(nodes []*node) (ofMinority, ofMajority int) {
 	now := time.Now()
-	if now.Sub(start) >= removeAfter {
-		o.unprotectedUntil = now
-	}
+	mayForget := now.Sub(o.outageStart) >= removeAfter && o.weight > newKeyRoom
+	o.isInOutage = false
 	o.guards = nil
+
 	for _, h := range o.histories {
-		if !h.isContested(start, now) {
+		if mayForget && h.isCreatedTwice(o.outageStart) {
+			h.mayReturn = true
+		}
+		if !h.isContested(o.outageStart, now) {
 			continue
 		}
 		if h.last().cutOff {
@@ -140,7 +177,7 @@ func (o *oracle) endOutage(start time.Time, nodes []*node) (ofMinority, ofMajori
 		} else {
 			ofMinority++
 		}
-		if o.isProtected(h) && h.isSettled(now) {
+		if !h.mayReturn && h.isSettled(now) {
 			o.addGuards(h, nodes)
 		}
 	}
@@ -151,24 +188,21 @@ func (o *oracle) endOutage(start time.Time, nodes []*node) (ofMinority, ofMajori
 func (o *oracle) addGuards(h *history, nodes []*node) {
 	for _, n := range nodes {
 		if n.cutOff == h.last().cutOff {
-			o.guards = append(o.guards, guard{node: n, history: h})
+			o.guards = append(o.guards, guard{node: n, history: h, ops: len(h.ops)})
 		}
 	}
 }
-
-// isProtected reports whether a delete of the key must beat all of its earlier writes.
-func (o *oracle) isProtected(h *history) bool { return !h.ops[0].at.Before(o.unprotectedUntil) }
 
 // checkGuards returns the keys that have come back on a node that had their deletes. It reports each guard only once.
 func (o *oracle) checkGuards(nodes []*node) findings {
 	found := findings{}
 	o.guards = slices.DeleteFunc(o.guards, func(g guard) bool {
-		if !g.history.last().delete {
+		if len(g.history.ops) > g.ops {
 			return true
 		}
 		revived := read(g.node, g.history.key) != absent
 		if revived {
-			found.add("came back on a node that had the delete", g.history, nodes)
+			found.add("came back on a node that had the last operation", g.history, nodes)
 		}
 		return revived
 	})
@@ -191,11 +225,16 @@ func (o *oracle) check(nodes []*node) findings {
 			labels[i] = read(n, h.key)
 		}
 		last := h.last()
-		if last.delete && o.isProtected(h) && !allShow(absent) {
+		switch {
+		case last.isLive(now):
+			if !allShow(last.label) {
+				found.add("lack their last write", h, nodes)
+			}
+		case h.mayReturn || allShow(absent):
+		case last.delete:
 			found.add("are present after their delete", h, nodes)
-		}
-		if last.isLive(now) && !allShow(last.label) {
-			found.add("lack their last write", h, nodes)
+		default:
+			found.add("are present after their last write has expired", h, nodes)
 		}
 		if !allShow(labels[0]) {
 			found.add("differ between nodes", h, nodes)
@@ -230,7 +269,7 @@ func (f findings) String() string {
 // describe returns a key's history, and what each node shows.
 func describe(h *history, nodes []*node) string {
 	var b strings.Builder
-	b.WriteString(h.key)
+	b.WriteString(strings.TrimSpace(h.key))
 	for _, op := range h.ops {
 		fmt.Fprintf(&b, "\n\t%v", op)
 	}

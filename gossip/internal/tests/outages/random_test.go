@@ -5,6 +5,7 @@ package outages
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 )
@@ -17,12 +18,16 @@ func TestRandomOutages(t *testing.T) {
 
 func randomScenario(seed uint64) scenario {
 	r := rand.New(rand.NewPCG(seed, 2))
-	return scenario{
+	s := scenario{
 		setup:     setup{nodes: 3 + r.IntN(3), stored: r.IntN(2) == 0, inGroup: r.IntN(3) == 0},
 		workloads: pick(r, []workload{queue}, []workload{sessions}, []workload{cache}, []workload{leases}, mixed),
 		past:      pick(r, busy, unused, past{busy: busy.busy, quiet: between(r, time.Minute, 12*time.Minute)}),
 		script:    randomScript,
 	}
+
+	s.setup.spaces = pick(r, 1, 1, 8, 60)
+	s.workloads = append(slices.Clone(s.workloads), tokens, oldTokens)
+	return s
 }
 
 // randomScript plays an outage, and sometimes a second one.
@@ -74,7 +79,8 @@ func randomEvents(r *run, length time.Duration) []event {
 	var events []event
 	for range count {
 		stop := pick[ending](r.rand, leave, crash)
-		choices := []event{restartOne(stop), restartOthers(stop), replaceOthers(stop)}
+		flap := returnBriefly(between(r.rand, tick, 3*time.Second), pick[int64](r.rand, 1e4, 1e5, 1e6))
+		choices := []event{restartOne(stop), restartOthers(stop), replaceOthers(stop), flap}
 		if r.cluster.setup.stored {
 			choices = append(choices, restartMinority)
 		}

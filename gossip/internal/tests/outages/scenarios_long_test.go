@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// nearLimit is the longest outage in which the tests require deletes to win.
+// nearLimit is the longest outage in which the deletes of new keys must win under any load.
 const nearLimit = removeAfter - 2*time.Second
 
 func TestLongOutages(t *testing.T) {
@@ -22,7 +22,7 @@ func TestLongOutages(t *testing.T) {
 		{
 			name:      "logouts-among-expiring-sessions",
 			setup:     setup{nodes: 3},
-			workloads: []workload{sessions},
+			workloads: []workload{sessions, oldTokens},
 			past:      busy,
 			script:    func(r *run) { r.outage(r.oldest(1), 3*time.Minute) },
 		},
@@ -116,13 +116,24 @@ func TestLongOutages(t *testing.T) {
 				r.outage(flapping, 6*time.Minute, wait(time.Minute), restartOthers(crash))
 			},
 		},
+		{
+			name:      "revocations-through-deploys-and-a-brief-return",
+			setup:     setup{nodes: 3, spaces: 8},
+			workloads: []workload{oldTokens},
+			past:      busy,
+			script: func(r *run) {
+				r.outage(r.oldest(1), 14*time.Minute,
+					wait(20*time.Second), restartOthers(crash), replaceOthers(leave),
+					wait(12*time.Minute), returnBriefly(time.Second, 1e4))
+			},
+		},
 		pastLimit("3s-past-the-limit", 3*time.Second),
 		pastLimit("12s-past-the-limit", 12*time.Second),
 		pastLimit("25s-past-the-limit", 25*time.Second),
 		{
 			name:      "group-far-past-the-limit",
 			setup:     setup{nodes: 3, inGroup: true},
-			workloads: []workload{leases, queue.at(4)},
+			workloads: []workload{leases, queue.at(4), oldTokens},
 			past:      busy,
 			script:    func(r *run) { r.outage(r.oldest(1), 13*time.Minute) },
 		},

@@ -17,6 +17,9 @@ type workload struct {
 	// affinity is the share of requests that prefer a node that shows the key. The rest go to any node, so both
 	// sides of an outage write the same keys. Without affinity, each side keeps the keys that the other deletes.
 	affinity float64
+
+	keyPadding int  // extra bytes per key; a few long keys fill a reserve as many short ones do
+	isStock    bool // it creates keys only before the first outage
 }
 
 func (w workload) String() string { return w.name }
@@ -34,13 +37,27 @@ type request struct {
 	delay  time.Duration
 	delete bool
 	ttl    time.Duration // zero if the value does not expire
+	side   side
 }
+
+// A side says which nodes may receive a request during an outage.
+type side int
+
+const (
+	anySide side = iota
+	majoritySide
+	minoritySide
+)
 
 var (
 	queue    = workload{name: "queue", rate: 50, size: 100, plan: planJob, affinity: 0.8}
 	sessions = workload{name: "sessions", rate: 20, size: 1000, plan: planSession}
 	cache    = workload{name: "cache", rate: 20, size: 2000, plan: planCacheEntry}
 	leases   = workload{name: "leases", rate: 6, size: 20, plan: planLease}
+	tokens   = workload{name: "tokens", rate: 2, size: 20, plan: planToken}
+
+	// oldTokens all exist when the first outage begins.
+	oldTokens = workload{name: "old-tokens", rate: 10, size: 20, plan: planToken, isStock: true}
 
 	mixed = []workload{queue.at(20), sessions.at(10), cache.at(10)}
 
@@ -64,6 +81,32 @@ func planLease(r *rand.Rand) []request {
 		{delay: between(r, time.Second, 10*time.Second), ttl: time.Hour},
 		{delay: between(r, time.Second, 10*time.Second), delete: true},
 	}
+}
+
+// planToken issues a token that outlasts the run, renews it on the smaller side, and later revokes
+// it through a short TTL. Some tokens are deleted first, and some revoked ones are written again.
+func planToken(r *rand.Rand) []request {
+	long := func() time.Duration { return pick(r, 0, 24*time.Hour) }
+	short := func() time.Duration { return between(r, 2*time.Second, 20*time.Second) }
+	pause := func() time.Duration { return between(r, deliveryTime, 15*time.Second) }
+	revoker := pick(r, majoritySide, majoritySide, majoritySide, anySide)
+
+	plan := []request{
+		{ttl: long()},
+		{delay: between(r, time.Second, 40*time.Second), ttl: long(), side: minoritySide},
+	}
+	if r.IntN(3) == 0 {
+		plan = append(plan, request{delay: pause(), delete: true, side: revoker})
+	}
+	plan = append(plan, request{delay: pause(), ttl: short(), side: revoker})
+
+	for range r.IntN(3) {
+		if r.IntN(4) == 0 {
+			plan = append(plan, request{delay: time.Second, ttl: long(), side: minoritySide})
+		}
+		plan = append(plan, request{delay: pause(), ttl: short(), side: revoker})
+	}
+	return plan
 }
 
 // planSession logs in, renews the session up to twice, and sometimes logs out. A few writes have a long TTL, so a
