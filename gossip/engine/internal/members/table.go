@@ -26,6 +26,7 @@ const (
 // It is not generic, because every package that uses a gossip.Node would then compile its methods again.
 type Table struct {
 	slots   []*tableSlot // sorted by name
+	byName  map[string]*tableSlot
 	sum     uint64
 	recent  recencyList
 	changes uint64
@@ -73,17 +74,18 @@ func (t *Table) find(name string) (int, bool) {
 
 // getRecord returns the record of a name, or nil.
 func getRecord[T any](t *Table, name string) *T {
-	if i, ok := t.find(name); ok {
-		return t.slots[i].record.(*T)
+	if s := t.byName[name]; s != nil {
+		return s.record.(*T)
 	}
 	return nil
 }
 
 // setRecord adds or replaces a record, which has the given hash.
 func setRecord[T any](t *Table, h *updates.Hasher, name string, record T, hash uint64) {
-	i, ok := t.find(name)
-	if !ok {
-		t.slots = slices.Insert(t.slots, i, &tableSlot{record: new(T), nameHash: h.Names(name, "")})
+	s := t.byName[name]
+	if s == nil {
+		s = &tableSlot{record: new(T), name: name, nameHash: h.Names(name, "")}
+		t.insert(s)
 	}
 	if len(t.past) == rememberedSums {
 		t.past = t.past[1:]
@@ -91,13 +93,22 @@ func setRecord[T any](t *Table, h *updates.Hasher, name string, record T, hash u
 	t.past = append(t.past, t.sum)
 	t.changes++
 
-	s := t.slots[i]
 	t.sum += hash - s.hash
 	*s.record.(*T) = record
-	s.name = name
 	s.hash = hash
 	s.change = t.changes
 	s.element = t.recent.touch(s, s.element)
+}
+
+// insert adds a slot whose name is new.
+func (t *Table) insert(s *tableSlot) {
+	i, _ := t.find(s.name)
+	t.slots = slices.Insert(t.slots, i, s)
+
+	if t.byName == nil {
+		t.byName = map[string]*tableSlot{}
+	}
+	t.byName[s.name] = s
 }
 
 // Includes reports whether the table has this sum, or has recently had it. If so, a table with that sum has no changes
