@@ -69,7 +69,8 @@ func (st *State) isAwaited(s *Space) bool {
 }
 
 // EmptiedSpaces returns the spaces that were emptied by the time through, and that no absent writer
-// needs. Beyond maxEmptied, it also returns those that such a writer is least likely to need.
+// needs. If absent writers need more than maxEmptied, it also returns the excess: first the spaces
+// without a sure delete, and then the oldest.
 func (st *State) EmptiedSpaces(through clock.Timestamp) (emptied []*Space) {
 	if st.relayed == 0 {
 		return nil

@@ -112,7 +112,8 @@ func TestBlanks(t *testing.T) {
 	})
 }
 
-// The reserve has no room for new keys. A node that could not tell a key's age has shortened it.
+// A node that could not tell a key's age has shortened the key's life. The reserve has no room for
+// new keys.
 func TestDoubtfulBlanks(t *testing.T) {
 	for replaced, isKept := range map[string]bool{
 		"b1 k=x time=80":  true,

@@ -19,7 +19,7 @@ func IsBlank(u *model.Update) bool {
 	return u.Kind == model.Tombstone && hasMark
 }
 
-// BlankRank is the rank of every blank. It loses to any other, so a comparison never sends a blank
+// BlankRank is the rank of every blank. It is the lowest rank, so a comparison never sends a blank
 // to a node that has the value. A node of release 0.14 would count the two as a fork.
 const BlankRank = 0
 

@@ -22,7 +22,8 @@ func (m *Monitor) checkReserve(e *engine.Engine) {
 	}
 	o.forgotten = forgotten
 
-	// A node that has no seat yet, or has just returned, is only one that collection waits for.
+	// The reserve does not list a node that has no seat yet, or has just returned, but collection
+	// waits for it.
 	away := e.Reserve().Nodes
 	if len(away) == 0 {
 		away = e.Awaited()

@@ -28,8 +28,9 @@ const (
 )
 
 // TestCostOfAbsentNodes is a benchmark, which must be a test to run in virtual time. It prints the
-// CPU time of three nodes with default settings, beside few and many pods that have crashed and were
-// never retired. A crash includes the start of its replacement, and the time until the next crash.
+// CPU time of three nodes with default settings, beside few and many pods that have crashed and
+// were never retired. A crash includes the start of its replacement, and the time until the next
+// crash.
 //
 //	go test -tags soak -cpu 1 -v ./gossip/internal/tests/growth -run TestCostOfAbsentNodes
 func TestCostOfAbsentNodes(t *testing.T) {
@@ -65,7 +66,8 @@ func table(few, many []figure) string {
 	return b.String()
 }
 
-// An autoscaler runs two stable nodes and a pod, which it replaces under a new name after each crash.
+// An autoscaler runs two stable nodes and a pod, which it replaces under a new name after each
+// crash.
 type autoscaler struct {
 	t         *testing.T
 	network   *memnet.Network

@@ -2,8 +2,8 @@
 //
 // The tests run whole nodes with default settings on an in-memory network in virtual time. A client
 // writes at realistic rates to all nodes, including those that are cut off, and to up to 200 maps.
-// It deletes keys, and revokes others through a short TTL. Meanwhile, nodes restart or are replaced,
-// and those that are cut off may return too briefly to deliver their writes.
+// It deletes keys, and revokes others through a short TTL. Meanwhile, nodes restart or are
+// replaced, and those that are cut off may return too briefly to deliver their writes.
 //
 // The oracle knows only the client's operations and the times of the outages, and reads only the
 // models. Within five minutes of a heal, while the client keeps writing, the last operation must
@@ -18,10 +18,11 @@
 // outage has no late write, which is a write on a cut-off node to a key that the other side deletes
 // or revokes later.
 //
-// Two limits follow "Exceptions for deletes" in gossip/docs/guarantees.md. The first rule leaves out
-// a key that both sides created during an outage of gossip.Config.RemoveAfter or longer, if the run
-// has had more than about 4,000 keys. And the client lengthens a TTL if its write would shorten
-// nothing that its node knows of, but expire before an earlier write on the other side.
+// The tests make two exceptions, from "Exceptions for deletes" in gossip/docs/guarantees.md. Once a
+// run has had more than about 4,000 keys, the first rule omits a key that both sides created during
+// an outage of gossip.Config.RemoveAfter or longer. And the client lengthens a TTL if the value
+// would expire before an earlier write on the other side, unless it shortens the life of the key as
+// its node knows it.
 //
 // TestOutages and TestLongOutages play scripted scenarios, and TestRandomOutages derives a scenario
 // from each seed. TestLargeReserves, which needs the tag "soak" too, has megabytes of tombstones.

@@ -10,8 +10,8 @@ import (
 // This file keeps the client from making the one write whose result is not promised: an ordinary
 // renewal that expires before an earlier write that its node does not know of.
 
-// keepPromised returns op, a write with a TTL on a node that shows the given label. If an earlier
-// write could take its place once it has expired, the result has a longer life.
+// keepPromised returns op, a write with a TTL on a node that shows the given label. It lengthens
+// the TTL if an earlier write could otherwise take the place of op once op has expired.
 func (o *oracle) keepPromised(key string, op operation, shown string) operation {
 	h := o.byKey[key]
 	if h == nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
-// This file has the faults of the profile in which one node stays away, while the others are
-// deployed, and see it again only for moments.
+// This file has the faults of the profile "long_absence": one node stays away, and returns only
+// briefly, while the others are deployed.
 
 const (
 	absenceSteps = 12

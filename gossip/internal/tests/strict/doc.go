@@ -44,8 +44,9 @@
 // In the profile "long_absence", one node stays away under the same conditions. The others are
 // deployed meanwhile, and it may restart, or return too briefly to deliver its writes. The keys
 // that existed when it went away are spread over up to 60 maps. Any node changes them, whatever it
-// shows: it overwrites a key, deletes it, revokes it through a short TTL, deletes it and then writes
-// it with a TTL, or renews such a value. The later change must win, even once it has expired.
+// shows: it overwrites a key, deletes it, revokes it through a short TTL, deletes it and then
+// writes it with a TTL, or renews such a value. The later change must win, even once it has
+// expired.
 //
 // # Confirm
 //
