@@ -112,7 +112,8 @@ func (st *State) CollectEmptied(emptied []*Space, stable clock.Timestamp) (more 
 			}
 			steps++
 
-			if st.isAwaited(s) && st.isUnsettled(u.Time) {
+			isDelete := u.IsTombstone() || isShortened(u)
+			if isDelete && st.isAwaited(s) && st.isUnsettled(u.Time) {
 				st.counts.Forgotten++
 			}
 			st.Events.RelayDrops++

@@ -19,7 +19,7 @@
 // or revokes later.
 //
 // The tests make two exceptions, from "Exceptions for deletes" in gossip/docs/guarantees.md. Once a
-// run has had more than about 4,000 keys, the first rule omits a key that both sides created during
+// run has had more than about 10,000 keys, the first rule omits a key that both sides created during
 // an outage of gossip.Config.RemoveAfter or longer. And the client lengthens a TTL if the value
 // would expire before an earlier write on the other side, unless it shortens the life of the key as
 // its node knows it.

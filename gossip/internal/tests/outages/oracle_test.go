@@ -18,8 +18,8 @@ const (
 	deliveryTime = 5 * time.Second
 
 	// newKeyRoom is the memory in which nodes must remember the deletes of keys that were created
-	// during a long outage. Each takes keyOverhead bytes besides its key, so about 4,000 fit.
-	newKeyRoom  = 1 << 20
+	// during a long outage. Each takes keyOverhead bytes besides its key, so about 10,000 fit.
+	newKeyRoom  = 2 << 20
 	keyOverhead = 200
 )
 
