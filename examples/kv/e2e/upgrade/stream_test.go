@@ -47,7 +47,7 @@ func (e *streamEnd) must(err error) {
 }
 
 // visit runs the previous release's command stream with the given flags, and syncs with it. Both
-// ends must then have the wanted keys.
+// ends must then have the wanted keys, and the previous release must not have counted a fork.
 func (e *streamEnd) visit(cfg gossip.SyncConfig, want []string, flags ...string) {
 	e.t.Helper()
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
@@ -66,6 +66,9 @@ func (e *streamEnd) visit(cfg gossip.SyncConfig, want []string, flags ...string)
 	}
 	if got := old.AwaitLine("keys "); got != fmt.Sprint(want) {
 		e.t.Errorf("the node of %s has %s, want %s", previous.name, got, want)
+	}
+	if got := old.AwaitLine("forks "); got != "0" {
+		e.t.Errorf("the node of %s has counted %s forks", previous.name, got)
 	}
 	old.WaitOK()
 }

@@ -1,7 +1,8 @@
 //go:build system
 
 // Command stream runs a node that sets a key of the kv daemon's space, syncs once with the node at
-// an address, and prints all keys. It must also compile with the previous release.
+// an address, and prints all keys and its count of forks. It must also compile with the previous
+// release.
 //
 //	stream [-client] [-dir DIR] [-set KEY] [ADDRESS]
 package main
@@ -54,6 +55,7 @@ func run(ctx context.Context, addr string) error {
 	}
 
 	fmt.Println("keys", slices.Sorted(maps.Keys(maps.Collect(keys.All()))))
+	fmt.Println("forks", node.Status().Stats.Forks)
 	return node.Close()
 }
 
