@@ -219,7 +219,12 @@ func (n *Node) sendFarewell(keepsDir bool) {
 	if keepsDir || n.hasPeers() {
 		return
 	}
-	n.streams.SendFarewellToServers()
+
+	// A server retires this incarnation, which is named after the millisecond of its start. The next
+	// process must get another one, even in virtual time.
+	if n.streams.SendFarewellToServers() && time.Since(n.started) < time.Millisecond {
+		time.Sleep(time.Millisecond)
+	}
 
 	// To the other end of any other stream, this node represents its whole cluster. So that end gets
 	// a farewell only if no member or directory outlives this node.

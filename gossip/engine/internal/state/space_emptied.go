@@ -14,8 +14,7 @@ import (
 // that this node retains, so no model is needed to collect them. A space whose deletes an absent
 // writer may need stays whole, because its tombstones are in no reserve.
 
-// maxEmptied is the number of emptied spaces that are kept for absent writers, and that do not
-// count toward Config.MaxSpaces.
+// maxEmptied is the number of emptied spaces that do not count toward Config.MaxSpaces.
 const maxEmptied = 500
 
 // trackDeath records that u, a tombstone or a value with a TTL, is about to be added (sign +1) or
@@ -31,17 +30,40 @@ func (s *Space) trackDeath(u *model.Update, sign int) {
 		return
 	}
 
-	if s.Expiring+s.Expired == 0 {
+	if sign > 0 && s.Expiring+s.Expired == 0 {
 		s.lastExpiry = 0
 	}
-	s.lastExpiry = max(s.lastExpiry, deadSince(u))
+	if deadSince(u) >= s.lastExpiry {
+		s.lastExpiry = deadSince(u)
+		s.hasLostLastExpiry = sign < 0
+	}
+}
+
+// findLastExpiry lowers the time s.lastExpiry to that of a retained value. It visits every update,
+// so it does nothing unless that can show s to be emptied by the time t.
+func (st *State) findLastExpiry(s *Space, t clock.Timestamp) {
+	if !s.hasLostLastExpiry || s.Expiring == 0 || !s.mayBeEmptiedBy(t) {
+		return
+	}
+
+	s.lastExpiry = 0
+	s.hasLostLastExpiry = false
+	for u := range st.updatesIn(s) {
+		if !u.IsTombstone() {
+			s.lastExpiry = max(s.lastExpiry, deadSince(u))
+		}
+	}
+}
+
+// mayBeEmptiedBy is like [Space.isEmptiedBy], but ignores when the values expire.
+func (s *Space) mayBeEmptiedBy(t clock.Timestamp) bool {
+	hasOnlyDying := s.Updates > 0 && s.Updates == s.Tombstones+s.Expiring
+	return hasOnlyDying && s.lastDelete <= t && !s.HasModel()
 }
 
 // isEmptiedBy reports whether s has updates but no model, and all of them were dead by the time t.
 func (s *Space) isEmptiedBy(t clock.Timestamp) bool {
-	hasOnlyDying := s.Updates > 0 && s.Updates == s.Tombstones+s.Expiring
-	areDead := s.lastDelete <= t && (s.Expiring == 0 || s.lastExpiry <= t)
-	return hasOnlyDying && areDead && !s.HasModel()
+	return s.mayBeEmptiedBy(t) && (s.Expiring == 0 || s.lastExpiry <= t)
 }
 
 // IsEmptied reports whether s is emptied.
@@ -69,9 +91,10 @@ func (st *State) isAwaited(s *Space) bool {
 }
 
 // EmptiedSpaces returns the spaces that were emptied by the time through, and that no absent writer
-// needs. If absent writers need more than maxEmptied, it also returns the excess: first the spaces
-// without a sure delete, and then the oldest.
-func (st *State) EmptiedSpaces(through clock.Timestamp) (emptied []*Space) {
+// needs. It adds as many needed ones as it takes to leave at most maxEmptied of those, or maxSpaces
+// spaces in all: first the spaces without a sure delete, and then the oldest. So a node that only
+// relays a program's spaces forgets none.
+func (st *State) EmptiedSpaces(through clock.Timestamp, maxSpaces int) (emptied []*Space) {
 	if st.relayed == 0 {
 		return nil
 	}
@@ -79,6 +102,7 @@ func (st *State) EmptiedSpaces(through clock.Timestamp) (emptied []*Space) {
 	through = min(through, st.time.ConfirmedTime()) // a fast clock must not expire values
 	var awaited []*Space
 	for _, s := range st.Spaces {
+		st.findLastExpiry(s, through)
 		switch {
 		case !s.isEmptiedBy(through):
 		case st.isAwaited(s):
@@ -91,10 +115,16 @@ func (st *State) EmptiedSpaces(through clock.Timestamp) (emptied []*Space) {
 		return emptied
 	}
 
+	remaining := st.CountSpaces() + maxEmptied - len(emptied)
+	excess := min(len(awaited)-maxEmptied, remaining-maxSpaces)
+	if excess <= 0 {
+		return emptied
+	}
+
 	slices.SortStableFunc(awaited, func(a, b *Space) int {
 		return cmp.Or(cmp.Compare(min(a.sureDeletes, 1), min(b.sureDeletes, 1)), cmp.Compare(a.lastDelete, b.lastDelete))
 	})
-	return append(emptied, awaited[:len(awaited)-maxEmptied]...)
+	return append(emptied, awaited[:excess]...)
 }
 
 // CollectEmptied drops the updates of the spaces from [State.EmptiedSpaces] that were dead at a

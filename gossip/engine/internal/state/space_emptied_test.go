@@ -5,9 +5,10 @@ import (
 	"testing"
 )
 
-// collectEmptied collects the spaces that were emptied by a time, which is stable.
+// collectEmptied collects the spaces that were emptied by a time, which is stable. The limit on
+// spaces is that of the state.
 func (f *fixture) collectEmptied(seconds int) {
-	for f.st.CollectEmptied(f.st.EmptiedSpaces(at(seconds)), at(seconds)) {
+	for f.st.CollectEmptied(f.st.EmptiedSpaces(at(seconds), f.st.cfg.MaxSpaces), at(seconds)) {
 	}
 	f.check()
 }
@@ -21,6 +22,12 @@ func TestEmptiedSpaces(t *testing.T) {
 			wantLog(f, "1,2")
 			f.collectEmptied(60)
 			f.want("a: V=2 A=2 floor=2; clean")
+		}},
+		{"a long TTL does not outlast its value", func(f *fixture) {
+			f.receive("a1 k=x expires=900", "a2 l=x expires=50", "a3 k=y shortened=50")
+			f.st.Detach("map")
+			f.collectEmptied(60)
+			wantLog(f, "")
 		}},
 		{"a tombstone stays beside the value that it hides", func(f *fixture) {
 			f.receive("a1 job/k=x", "a2 -job/k")
@@ -44,6 +51,10 @@ func TestEmptiedSpaces(t *testing.T) {
 			}
 			expect(f, "the spaces that count", f.st.CountSpaces(), 3) // two are attached
 
+			f.collectEmptied(100)
+			expect(f, "forgotten within the limit on spaces", f.st.counts.Forgotten, 0)
+
+			f.st.RaiseMaxSpaces(-2 * maxEmptied)
 			f.collectEmptied(100)
 			expect(f, "forgotten", f.st.counts.Forgotten, 1)
 			expect(f, "the updates of job0", f.st.Space("job0").Updates, 0)

@@ -97,6 +97,7 @@ func TestBlanks(t *testing.T) {
 			f.wantReserve("1", 0)
 			f.st.Collect(at(100))
 			f.wantReserve("", 0)
+			expect(f, "forgotten", f.st.counts.Forgotten, 1)
 		}},
 		{"a relay adopts a peer's", func(f *fixture) {
 			f.receive(revocation)

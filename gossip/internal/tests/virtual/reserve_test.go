@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -171,6 +172,24 @@ func TestNoReserveForClientThatLeftWithoutDir(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The server has retired the first process by the time the second starts, although no time has
+// passed.
+func TestClientRestartsAtOnce(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		server := fixture.StartAlone(t, "server")
+		for _, key := range []string{"first", "second"} {
+			device := fixture.StartAlone(t, "device")
+			device.Set(t, key, "v")
+			errs, _ := connect(t.Context(), server, gossip.SyncConfig{Live: true, Client: true}, device, gossip.SyncConfig{Live: true}, 0)
+			synctest.Wait()
+			fixture.Must(t, device.Leave(t.Context()))
+			<-errs
+			<-errs
+			fixture.Eventually(t, 0, "the server has the write", server.Has(key, "v"))
+		}
+	})
 }
 
 // The nodes are switched off for most of the time, because that costs nothing.

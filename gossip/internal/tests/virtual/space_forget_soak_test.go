@@ -23,8 +23,8 @@ func TestEmptiedSpacesBesideAbsentNode(t *testing.T) {
 		c.writeThenDelete("c", "a")
 		fixture.Must(t, errors.Join(a.Detach("s"), c.nodes["b"].Detach("s")))
 
-		const batch = 550
-		for i := range 2 * batch {
+		const batch = 400
+		for i := range 3 * batch {
 			var m model.Map[int]
 			name := fmt.Sprint("job-", i)
 			fixture.Must(t, a.Attach(name, &m))
@@ -33,8 +33,8 @@ func TestEmptiedSpacesBesideAbsentNode(t *testing.T) {
 				time.Sleep(pastRemoval)
 			}
 		}
-		if s := a.Status(); len(s.Spaces) != 500 || s.Stats.Forgotten != 2*batch+1-500 {
-			t.Errorf("a has %d spaces, and has forgotten %d deletes; want 500, and the other spaces' deletes", len(s.Spaces), s.Stats.Forgotten)
+		if s := a.Status(); len(s.Spaces) != 999 || s.Stats.Forgotten != 3*batch+1-999 {
+			t.Errorf("a has %d spaces, and has forgotten %d deletes; want 999, and the other spaces' deletes", len(s.Spaces), s.Stats.Forgotten)
 		}
 
 		c.mustStayDeletedAfter(0)
