@@ -23,7 +23,7 @@ func TestHeapOfReserve(t *testing.T) {
 		{name: "healthy", perSecond: 50, length: time.Hour},
 		{name: "dead pod", perSecond: 50, length: time.Hour, crashEvery: time.Hour},
 		{name: "dead pod, absent keys", perSecond: 100, length: time.Hour, crashEvery: time.Hour, deletesAbsent: true},
-		{name: "autoscaler", perSecond: 1, length: 24 * day, crashEvery: 15 * time.Minute, covers: 20 * day},
+		{name: "autoscaler", perSecond: 1, length: 20 * day, crashEvery: 15 * time.Minute, covers: 20 * day},
 	} {
 		runCluster(t, q.name, q.run)
 	}
@@ -70,7 +70,7 @@ func (q crashingQueue) run(c *cluster) {
 		if covered == elapsed-q.length/checks && c.nodes["b"].Status().Stats.Forgotten == 0 {
 			covered = elapsed
 		}
-		if elapsed%(q.length/4) == 0 {
+		if elapsed%(q.length/10) == 0 {
 			c.checkReserve(elapsed)
 		}
 	}
