@@ -5,6 +5,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/state"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // HasSeen reports whether this node's models reflect the update d, or a later update that
@@ -38,4 +39,15 @@ func (e *Engine) IsInDoubt(d clock.Dot) bool {
 func (e *Engine) isLatestOfPeer(id clock.Replica) bool {
 	p := e.peers.byName[id.Node]
 	return p != nil && p.epoch == id.Epoch && !e.state.HasEnded(p.incarnation())
+}
+
+// Debt returns the versions whose effects this node may lack although its vector covers them,
+// because no peer has vouched for their collected deletes. It is safe for concurrent readers.
+func (e *Engine) Debt() []message.Range {
+	doubts := e.state.Doubts()
+	isPermanent := func(x clock.Entry) bool { return x.Version == state.NeverReached }
+	if doubts == nil || !slices.ContainsFunc(doubts.Awaited, isPermanent) {
+		return nil
+	}
+	return slices.Clone(doubts.Ranges)
 }
