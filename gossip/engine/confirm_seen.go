@@ -20,10 +20,22 @@ func (e *Engine) Reflects(d clock.Dot) (seen, void bool) { return e.state.Reflec
 // IsInDoubt reports whether this node may lack both an update of d's replica up to d and the update that
 // superseded it, even if [Engine.HasSeen] reports d as seen. It is safe for concurrent readers.
 //
-// A version beyond the doubted range shows that its writer is still running. It is in doubt only while a live
-// peer is sure to deliver an awaited update. Otherwise, one lost update would block all of that writer's future calls.
+// A version beyond the doubted range shows that its writer is still running. It is in doubt only
+// while the doubts are about to end: the writer may be a creditor, or a live peer is sure to deliver
+// an awaited update. Otherwise, one lost update would block all of that writer's future calls.
 func (e *Engine) IsInDoubt(d clock.Dot) bool {
 	doubts := e.state.Doubts()
+	if doubts == nil {
+		return false
+	}
+
+	// A writer that has restarted from its disk can repay the debt for its earlier incarnations.
+	p := e.peers.byName[d.Replica.Node]
+	isOfWriter := func(rng message.Range) bool { return rng.Replica.Node == d.Replica.Node }
+	if p != nil && e.recovery.mayBeCreditor(p) && slices.ContainsFunc(doubts.Ranges, isOfWriter) {
+		return true
+	}
+
 	rng, ok := state.DoubtedRange(doubts, d.Replica)
 	if !ok || d.Version <= rng.From {
 		return false
@@ -32,22 +44,23 @@ func (e *Engine) IsInDoubt(d clock.Dot) bool {
 		return e.isLatestOfPeer(x.Replica) && e.peers.byName[x.Replica.Node].state == PeerAlive &&
 			x.Version != state.NeverReached && !e.state.HasReached(x)
 	}
-	return d.Version <= rng.Through || slices.ContainsFunc(doubts.Awaited, isComing)
+	repaysThroughOthers := e.state.IsInDebt() && (p == nil || p.state != PeerAlive)
+	return d.Version <= rng.Through || repaysThroughOthers || slices.ContainsFunc(doubts.Awaited, isComing)
+}
+
+// IsWrittenOff reports whether d is in a debt that no node is expected to repay, so that there is
+// no reason to wait for it. It is safe for concurrent readers.
+func (e *Engine) IsWrittenOff(d clock.Dot) bool {
+	rng, ok := state.DoubtedRange(e.state.Doubts(), d.Replica)
+	if !ok || d.Version <= rng.From || d.Version > rng.Through || !e.state.HasWrittenOff() {
+		return false
+	}
+	p := e.peers.byName[d.Replica.Node]
+	return p == nil || !e.recovery.mayBeCreditor(p)
 }
 
 // isLatestOfPeer reports whether a replica is a peer's incarnation that is not known to have ended.
 func (e *Engine) isLatestOfPeer(id clock.Replica) bool {
 	p := e.peers.byName[id.Node]
 	return p != nil && p.epoch == id.Epoch && !e.state.HasEnded(p.incarnation())
-}
-
-// Debt returns the versions whose effects this node may lack although its vector covers them,
-// because no peer has vouched for their collected deletes. It is safe for concurrent readers.
-func (e *Engine) Debt() []message.Range {
-	doubts := e.state.Doubts()
-	isPermanent := func(x clock.Entry) bool { return x.Version == state.NeverReached }
-	if doubts == nil || !slices.ContainsFunc(doubts.Awaited, isPermanent) {
-		return nil
-	}
-	return slices.Clone(doubts.Ranges)
 }

@@ -277,7 +277,8 @@ func (e *Engine) observeKeptVersions(r *peerRecord, p *peer, m *message.Message)
 // showsAllDeletes reports whether the sender of m has applied all deletes that its versions cover,
 // and those of the replicas that this node has pruned.
 func (e *Engine) showsAllDeletes(p *peer, m *message.Message) bool {
-	return m.SaysCurrent() && (m.RetiredSum == e.recovery.retiredSum(p) || !e.state.Retired.AnyPruned())
+	knowsPrunings := m.RetiredSum == e.recovery.retiredSum(p) || !e.state.Retired.AnyPruned()
+	return m.SaysCurrent() && knowsPrunings && !e.state.CanRepay(m.Doubts)
 }
 
 // observePruning marks the peers that may lack data of a replica. It is called just before the

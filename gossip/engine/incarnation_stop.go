@@ -339,7 +339,10 @@ func (e *Engine) sendStoredVersions(
 	m := *farewell
 	m.Digest.Entries = versions
 	m.RetiredSum = e.state.Retired.Sum()
-	m.Stale = !e.Clean() || e.state.IsUninformed() || e.recovery.wantsToSurvey(now, p)
+	m.Stale = !e.Clean() || e.recovery.mayBeCreditor(p)
+	if e.state.IsInDebt() {
+		e.packer.attachDoubts(&m, e.state.Doubts())
+	}
 	isLarge := e.cfg.Codec.Size(&m) > e.cfg.MaxDatagram
 	if !isLarge || storage == message.InMemory {
 		out.send(p.name, usesLink || isLarge, &m)

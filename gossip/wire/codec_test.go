@@ -55,6 +55,8 @@ func TestEveryFieldIsEncoded(t *testing.T) {
 	seen := map[string]bool{}
 	for _, m := range append(samples(), absenceSample(testAbsence), reportsSample(true), &message.Message{
 		Kind: message.Ack, From: clock.Replica{Node: "a"}, Types: []message.SpaceType{{Space: "s", Type: "map", Basis: message.TypeWritten}},
+		Exceptions: []clock.Entry{{Replica: clock.Replica{Node: "a"}}},
+		Account:    &message.Account{Below: []clock.Entry{{Replica: clock.Replica{Node: "b"}, Version: 3}}},
 	}) {
 		got, err := c.Decode(c.Encode(m))
 		if err != nil || !reflect.DeepEqual(got, m) {

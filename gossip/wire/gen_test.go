@@ -216,7 +216,11 @@ func (g gen) message(kind message.Kind) *message.Message {
 	if g.bool() {
 		m.Digest = g.digest()
 	}
-	m.Exceptions = g.entries(4)
+	m.Exceptions = slices.Compact(g.entries(4)) // a repeated entry can mark an account
+	if m.Kind == message.Ack && len(m.Exceptions) > 0 && g.bool() {
+		isOwn := func(x clock.Entry) bool { return x.Replica == m.From }
+		m.Account = &message.Account{Below: append([]clock.Entry{}, slices.DeleteFunc(g.entries(4), isOwn)...)}
+	}
 	for range g.count(3) {
 		h := message.SpaceHash{Space: g.space(), Hash: g.hash(), Relayed: g.bool()}
 		if !h.Relayed {

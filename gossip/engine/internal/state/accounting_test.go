@@ -43,7 +43,7 @@ func TestAccountedAdvances(t *testing.T) {
 			f.st.RequireResync()
 			f.receive("b3 k=y", "c4 k=z")
 
-			f.st.AdoptAccounted(vectorOf("a1,b2,c9,d1").Entries())
+			f.st.AdoptAccount(&Account{vector: vectorOf("a1,b2,c9,d1")})
 			f.want("a: V=2 A=2; b: V=3 A=2; c: V=4 A=4 log=4; shows k=z; needs resync")
 		}},
 	})

@@ -1,0 +1,151 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/state"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
+
+// A node is in debt if its vector covers collected deletes that no peer could vouch for. It is
+// clean, so it collects, and acknowledges other writes. Its ACKs show the debt, so that a creditor,
+// a node that knows of those deletes, does not hand off to it. This file looks for creditors.
+
+// creditorSearch records the peers that cannot end this node's doubts. It is valid for one value of
+// those doubts.
+type creditorSearch struct {
+	doubts   *message.Doubts
+	ruledOut map[string]ruling
+}
+
+// A ruling says why a peer is not a creditor.
+type ruling uint8
+
+const (
+	undecided ruling = iota
+	byAck            // its latest ACK has shown that
+	byResync         // only a resync has shown that, so its ordinary ACKs prove nothing
+)
+
+// Debt returns the versions whose effects this node may lack although its vector covers them,
+// because no peer has vouched for them. It is safe for concurrent readers.
+func (e *Engine) Debt() []message.Range {
+	if !e.state.IsInDebt() {
+		return nil
+	}
+	return slices.Clone(e.state.Doubts().Ranges)
+}
+
+func (rc *recovery) rulingOn(p *peer) ruling {
+	if rc.creditors.doubts != rc.state.Doubts() {
+		return undecided
+	}
+	return rc.creditors.ruledOut[p.name]
+}
+
+func (rc *recovery) setRuling(p *peer, r ruling) {
+	if doubts := rc.state.Doubts(); rc.creditors.doubts != doubts {
+		rc.creditors = creditorSearch{doubts: doubts, ruledOut: map[string]ruling{}}
+	}
+	if rc.creditors.doubts != nil {
+		rc.creditors.ruledOut[p.name] = r
+	}
+}
+
+// mayBeCreditor reports whether p is live, and may be able to end some of this node's doubts. Any
+// peer may repay a debt. Other doubts are worth a resync only with a writer that they concern.
+func (rc *recovery) mayBeCreditor(p *peer) bool {
+	if rc.state.Doubts() == nil || p.state != PeerAlive || rc.peers.followers[p.name] {
+		return false
+	}
+	_, isDoubted := state.DoubtedRange(rc.state.Doubts(), p.incarnation())
+	return (isDoubted || rc.state.IsInDebt()) && rc.rulingOn(p) == undecided
+}
+
+// reviewCreditor calls for a resync if m is an ACK whose sender, which has the vector theirs, can end
+// some of this node's doubts. Otherwise it rules the sender out.
+func (rc *recovery) reviewCreditor(p *peer, m *message.Message, theirs *vector.Vector) {
+	x := p.exchanges.outgoing
+	isAnswer := m.Kind == message.Ack && x != nil && x.id == m.Exchange
+	if rc.state.Doubts() == nil || !isAnswer || x.resync.requested {
+		return
+	}
+	if !m.Clean || m.RetiredSum != rc.retiredSum(p) {
+		return // the peer's account is about to change
+	}
+	if m.SaysEqual() {
+		theirs = x.ours
+	}
+
+	// Only a debt appears in every ACK, and release 0.14 omits even that.
+	showsAllDoubts := state.IsDebt(m.Doubts) && len(m.Batches) == 0
+	canRepay := rc.state.CanBeRepaidBy(state.AccountOf(theirs, m))
+	switch {
+	case rc.rulingOn(p) == byResync && (canRepay || !showsAllDoubts):
+	case canRepay:
+		rc.setRuling(p, undecided)
+	default:
+		rc.setRuling(p, byAck)
+	}
+
+	if rc.mayBeCreditor(p) && rc.state.IsClean() && !rc.audit.failed {
+		rc.requestResyncWith(p)
+	}
+}
+
+// settleDoubts accepts what the peer of a finished resync has vouched for. It rules out a peer whose
+// ACKs would otherwise call for one useless resync after another.
+func (rc *recovery) settleDoubts(rs *resync) {
+	if rs.account != nil {
+		rc.state.AdoptPrunings(rs.account)
+		rc.state.Repay(rs.account, rs.disputed)
+	}
+
+	mayOverstate := rs.account == nil || rs.peerHasDoubts || len(rs.disputed) > 0
+	if rs.cleanPeer && mayOverstate {
+		rc.setRuling(rs.peer, byResync)
+	}
+}
+
+// queryCreditors starts exchanges with the peers that may end this node's doubts.
+func (e *Engine) queryCreditors(now time.Time, out *Output) {
+	rc := &e.recovery
+	if rc.state.Doubts() == nil || !e.Clean() || rc.isResyncing(now) {
+		return
+	}
+	if !rc.audit.failed {
+		e.querySome(now, e.peers.alive, rc.mayBeCreditor, out)
+		return
+	}
+
+	p := e.peers.byName[rc.audit.peer]
+	if p == nil || p.state != PeerAlive {
+		rc.forgetFailedAudit()
+	} else if rc.mayRepair(now, p) && !e.isBusy(now, p) {
+		e.startExchange(now, p, out)
+	}
+}
+
+// writeOffDebt ends a debt that no live peer can repay, once no node is away, or the reserve would
+// no longer wait for the nodes that were away when the debt began.
+func (e *Engine) writeOffDebt(now time.Time) {
+	if !e.state.IsInDebt() || !e.Clean() {
+		return
+	}
+
+	v := e.voters.view(now)
+	age := e.Time(now).Sub(e.state.InDebtSince())
+	isSomeoneAway := !v.HasAllVoters() || v.Has(members.Absent|members.Reserved)
+	mayBeRepaying := len(e.peers.streamPeers) > 0 && age < e.cfg.RemoveAfter // behind a stream
+	isOverdue := age >= max(MaxAbsence, e.cfg.RemoveAfter)
+	if (isSomeoneAway || mayBeRepaying) && !isOverdue {
+		return
+	}
+
+	if !slices.ContainsFunc(e.peers.alive, e.recovery.mayBeCreditor) {
+		e.state.WriteOff()
+	}
+}
