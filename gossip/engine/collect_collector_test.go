@@ -192,7 +192,7 @@ func TestDirtyMinorityNamesMissingVoters(t *testing.T) {
 	w.crash(w.nodes[1])
 	w.announce()
 	n.e.RequireResync()
-	w.run(time.Minute)
+	w.run(10 * time.Second)
 	if got := n.e.Awaited(); !slices.Contains(got, lost) {
 		t.Errorf("Awaited = %q, want it to include %q", got, lost)
 	}

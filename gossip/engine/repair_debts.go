@@ -130,22 +130,27 @@ func (e *Engine) queryCreditors(now time.Time, out *Output) {
 }
 
 // writeOffDebt ends a debt that no live peer can repay, once no node is away, or the reserve would
-// no longer wait for the nodes that were away when the debt began.
+// no longer wait for the nodes that were away when the debt began. A young debt stays, because this
+// node may not have heard of its creditor yet.
 func (e *Engine) writeOffDebt(now time.Time) {
 	if !e.state.IsInDebt() || !e.Clean() {
 		return
 	}
 
-	v := e.voters.view(now)
 	age := e.Time(now).Sub(e.state.InDebtSince())
-	isSomeoneAway := !v.HasAllVoters() || v.Has(members.Absent|members.Reserved)
-	mayBeRepaying := len(e.peers.streamPeers) > 0 && age < e.cfg.RemoveAfter // behind a stream
-	isOverdue := age >= max(MaxAbsence, e.cfg.RemoveAfter)
-	if (isSomeoneAway || mayBeRepaying) && !isOverdue {
+	if age < e.cfg.RemoveAfter || (age < MaxAbsence && e.isSomeoneAway(now)) {
 		return
 	}
-
 	if !slices.ContainsFunc(e.peers.alive, e.recovery.mayBeCreditor) {
 		e.state.WriteOff()
 	}
+}
+
+// isSomeoneAway reports whether a node that is not a member may return with its state.
+func (e *Engine) isSomeoneAway(now time.Time) bool {
+	v := e.voters.view(now)
+	if e.cfg.maxAbsence() == 0 { // no reserve tracks the excluded nodes
+		return len(v.Unreachable()) > 0
+	}
+	return !v.HasAllVoters() || v.Has(members.Absent|members.Reserved)
 }

@@ -76,6 +76,9 @@ func (pr *scriptPrinter) show(aspect string, p *process) error {
 		if !p.engine.Clean() {
 			text += " (dirty)"
 		}
+		if len(p.engine.Debt()) > 0 {
+			text += " (in debt)"
+		}
 	case "log":
 		var all []string
 		for _, u := range p.retained() {

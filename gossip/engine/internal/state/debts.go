@@ -53,7 +53,7 @@ func (st *State) InDebtSince() time.Time { return time.UnixMilli(int64(latestMar
 // WriteOff ends the debt. Its versions stay in doubt.
 func (st *State) WriteOff() {
 	mark := clock.Entry{Replica: clock.Replica{Node: st.Self.Node, Epoch: writtenOff}, Version: NeverReached}
-	awaited := slices.DeleteFunc(slices.Clone(st.doubts.Awaited), isMark)
+	awaited := slices.DeleteFunc(withoutFingerprint(st.doubts.Awaited), isMark)
 	st.setDoubts(message.Doubts{Ranges: st.doubts.Ranges, Awaited: append(awaited, mark)})
 }
 
@@ -80,13 +80,23 @@ func (st *State) missedRanges() (ranges []message.Range) {
 	return ranges
 }
 
-// RecordDebt records a debt for the owed ranges. A missed delete may have replaced the write in any
-// other hole, and that write may have replaced a value that this node shows. So the debt includes
-// the unexplained holes of all replicas for which isExact returns false.
-func (st *State) RecordDebt(owed []message.Range, isExact func(*Replica) bool) {
-	if ranges := append(owed, st.unexplainedHoles(isExact)...); len(ranges) > 0 {
-		st.AddDoubts(ranges, []clock.Entry{st.newMark()})
+// RecordDebt records a debt for the owed ranges, and for the abandoned horizons. A missed delete
+// may have replaced the write in any other hole, and that write may have replaced a value that this
+// node shows. So the debt includes the unexplained holes of all replicas for which isExact returns
+// false.
+func (st *State) RecordDebt(owed []message.Range, abandoned []clock.Entry, isExact func(*Replica) bool) {
+	ranges := slices.Concat(owed, st.unexplainedHoles(isExact))
+	if len(ranges) == 0 {
+		st.AddDoubts(nil, abandoned) // earlier doubts wait for these too
+		return
 	}
+
+	awaited := append(slices.Clone(abandoned), st.newMark())
+	if len(abandoned) > 0 && st.mayKeepHolesOpen() {
+		id := clock.Replica{Node: st.Self.Node, Epoch: st.fingerprint()}
+		awaited = append(awaited, clock.Entry{Replica: id, Version: openHoles})
+	}
+	st.AddDoubts(ranges, awaited)
 }
 
 // vouchedBy returns the version up to which a peer is sure to reflect the updates of a replica. Both
@@ -146,15 +156,11 @@ func (st *State) Repay(a *Account, disputed map[clock.Replica]bool) {
 	var rest []message.Range
 	for _, rng := range st.doubts.Ranges {
 		held := rng.Through
-		r := st.Lookup(rng.Replica)
-		if r != nil && !r.Pruned {
+		if r := st.Lookup(rng.Replica); r != nil && !r.Pruned {
 			held = min(held, r.Version)
 		}
-
 		if !disputed[rng.Replica] {
 			rng.From = max(rng.From, st.vouchedBy(a, rng.Replica))
-		} else if r != nil {
-			rng.Through = max(rng.Through, r.Head) // the writer's tokens so far cover the lost update
 		}
 		if rng.From < held {
 			rest = append(rest, rng)
@@ -164,19 +170,4 @@ func (st *State) Repay(a *Account, disputed map[clock.Replica]bool) {
 	if !slices.Equal(rest, st.doubts.Ranges) {
 		st.setDoubts(message.Doubts{Ranges: rest, Awaited: st.doubts.Awaited})
 	}
-}
-
-// MayLackSuccessor reports whether d is in doubt, and may have been replaced by an update that this
-// node has stopped waiting for. If a peer retains d, its account then proves nothing: this node
-// rejects d as dead, and has neither update.
-func (st *State) MayLackSuccessor(d clock.Dot) bool {
-	rng, ok := DoubtedRange(st.doubts, d.Replica)
-	return ok && rng.From < d.Version && d.Version <= rng.Through && st.lacksAwaited(st.doubts)
-}
-
-// lacksAwaited reports whether this node lacks an update that doubts are waiting for.
-func (st *State) lacksAwaited(doubts *message.Doubts) bool {
-	return slices.ContainsFunc(doubts.Awaited, func(x clock.Entry) bool {
-		return !isMark(x) && st.VersionOf(x.Replica) < x.Version && !st.HasReached(x)
-	})
 }
