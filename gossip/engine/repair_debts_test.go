@@ -13,35 +13,40 @@ import (
 )
 
 // A debtWorld has two debtors that show the key "k". The creditor has deleted that key and collected
-// the tombstone, and was cut off in the middle of their resyncs.
+// the tombstone, and was cut off in the middle of their resyncs. The keeper, which is cut off too,
+// still retains the tombstone.
 type debtWorld struct {
 	*world
-	creditor, debtor, other *node
-	deleted                 clock.Dot
+	creditor, keeper *node
+	debtor, other    *node
+	deleted          clock.Dot
 }
 
 func newDebtWorld(t *testing.T, cfg engine.Config) *debtWorld {
 	t.Helper()
-	w := &debtWorld{world: newWorld(t, 1, 3, cfg)}
+	w := &debtWorld{world: newWorld(t, 1, 4, cfg)}
 	w.skipChecks = true // the collection is forced
 	w.creditor, w.debtor, w.other = w.nodes[0], w.nodes[1], w.nodes[2]
+	w.keeper = w.nodes[3]
 	w.mustWrite(w.debtor, "s", "k", "value")
 	w.converge(time.Minute)
 
-	w.isolate(w.creditor)
+	w.connectOnly(w.creditor, w.keeper)
 	w.mustWrite(w.creditor, "s", "k", "")
 	w.deleted = clock.Dot{Replica: w.creditor.e.Self(), Version: w.creditor.e.LastVersion()}
 	w.mustWrite(w.creditor, "s", "kept", "value")
+	w.syncOnce(w.keeper, w.creditor)
 	w.forceCollection(w.creditor)
 
-	w.cut = nil
+	w.isolate(w.keeper)
+	w.markFailed(w.keeper)
 	w.intercept = func(m *message.Message, _ *delivery) bool { return m.Kind != message.Repair }
 	w.until(time.Minute, "both have the floor", func() bool {
 		return sameVector(w.debtor, w.creditor) && sameVector(w.other, w.creditor)
 	})
 	w.queue = nil
 	w.intercept = nil
-	w.isolate(w.creditor)
+	w.connectOnly(w.debtor, w.other)
 	w.markFailed(w.creditor)
 
 	// The debt must not wait for RemoveAfter.
@@ -107,6 +112,7 @@ func TestCreditorRepaysBeforeItLeaves(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newDebtWorld(t, collecting)
+			w.crash(w.keeper)
 			w.intercept = func(m *message.Message, d *delivery) bool {
 				changed := *m
 				if m.Kind == message.Ack && m.Clean {
@@ -174,12 +180,44 @@ func TestDebtorIsNotTrusted(t *testing.T) {
 	}
 }
 
+// A creditor may still retain the tombstone that others have collected. If it inherited the debt
+// along with a debtor's verdict on that tombstone, no node would be left to repay it.
+func TestCreditorDoesNotInheritDebt(t *testing.T) {
+	t.Parallel()
+	w := newDebtWorld(t, collecting)
+	w.cut = nil
+	w.announce()
+	keeper := w.keeper
+	keeper.e.RequireResync()
+	w.connectOnly(keeper, w.debtor)
+	w.resyncOnce(keeper, w.debtor)
+	if isInDebt(keeper) || keeper.status().Tombstones > 0 {
+		t.Errorf("Debt = %v with %d tombstones, want neither", keeper.e.Debt(), keeper.status().Tombstones)
+	}
+}
+
+// A relay that trimmed against a debtor would drop the tombstone, and keep the deleted value.
+func TestCreditorDoesNotTrimAgainstDebtor(t *testing.T) {
+	t.Parallel()
+	w := newDebtWorld(t, collecting)
+	w.startRelaying(w.keeper)
+	w.cut = nil
+	w.announce()
+	w.connectOnly(w.keeper, w.debtor)
+	for range 5 {
+		w.syncOnce(w.keeper, w.debtor)
+	}
+	if got := w.keeper.e.Stats().Trimmed; got > 0 {
+		t.Errorf("the relay has trimmed %d updates, want none", got)
+	}
+}
+
 // A debt ends once its creditor is no longer expected. The delete then stays unacknowledged.
 func TestDebtIsWrittenOff(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(*debtWorld){
 		"retired": func(w *debtWorld) {
-			if err := w.debtor.e.Retire(w.now, w.creditor.name); err != nil {
+			if _, err := w.debtor.e.RetireUnreachable(w.now); err != nil {
 				w.t.Fatal(err)
 			}
 		},
@@ -188,6 +226,7 @@ func TestDebtIsWrittenOff(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newDebtWorld(t, collecting)
 			w.crash(w.creditor)
+			w.crash(w.keeper)
 			w.run(5 * time.Minute)
 			if !isInDebt(w.debtor) || w.debtor.e.IsWrittenOff(w.deleted) {
 				t.Fatal("the debt has ended while its creditor may return")
