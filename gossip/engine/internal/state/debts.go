@@ -91,6 +91,7 @@ func (st *State) RecordDebt(owed []message.Range, abandoned []clock.Entry, isExa
 		return
 	}
 
+	st.accounting.droppedDead = st.MayLackUpdates() // the suspect holes are about to be forgotten
 	awaited := append(slices.Clone(abandoned), st.newMark())
 	if len(abandoned) > 0 && st.mayKeepHolesOpen() {
 		id := clock.Replica{Node: st.Self.Node, Epoch: st.fingerprint()}
