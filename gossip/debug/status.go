@@ -48,6 +48,8 @@ type Status struct {
 	Zone string `json:"zone,omitempty"`
 	// Clean reports whether the node's state exactly reflects every update that Vector covers.
 	Clean bool `json:"clean"`
+	// Debt lists the nodes whose deletes or writes the node may have missed. See [gossip.Status].
+	Debt []string `json:"debt,omitempty"`
 	// Vector is the node's version vector. It maps each replica ID, as "node/epoch", to a version.
 	Vector map[string]uint64 `json:"vector"`
 	// Spaces describes each space that has a model attached, by name.
@@ -185,6 +187,7 @@ func status(n *gossip.Node) Status {
 		Epoch:  s.Self.Epoch,
 		Zone:   s.Zone,
 		Clean:  s.Clean,
+		Debt:   s.Debt,
 		Vector: make(map[string]uint64, s.Vector.Len()),
 		Spaces: make(map[string]Space),
 		Peers:  s.Peers,

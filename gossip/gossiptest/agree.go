@@ -103,7 +103,10 @@ func (s *snapshot) checkPeer(peer *snapshot) error {
 	if err := s.checkVector(peer); err != nil {
 		return err
 	}
-	if !s.status.Clean && peer.status.Clean { // a side with no clean node may stay dirty until the partition heals
+
+	// A side with no clean node may stay dirty until the partition heals, and a debt can last 30 days.
+	isDirty := !s.status.Clean && len(s.status.Debt) == 0
+	if isDirty && peer.status.Clean {
 		return fmt.Errorf("%s is not clean, but %s is", name, want.Name)
 	}
 	for _, ours := range s.status.Spaces {

@@ -217,6 +217,11 @@ func TestLostMajorityBlamesNoHealthyMember(t *testing.T) {
 	checkPage(t, listen(t, serveViews(t, views)), ", waiting for cat")
 }
 
+func TestDebtNamesWritersAsText(t *testing.T) {
+	views := []gossip.View{{Name: "amy", State: "alive", Debt: []string{"<b>bob</b>", "cat"}}}
+	checkPage(t, listen(t, serveViews(t, views)), "amy may have missed deletes or writes of &lt;b&gt;bob&lt;/b&gt;, cat, and")
+}
+
 func TestReserveNamesAbsentNodes(t *testing.T) {
 	reserve := gossip.Reserve{Tombstones: 1200, Bytes: 300 << 10, MaxBytes: 2 << 20, Nodes: []string{"bob", "cat"}}
 	views := []gossip.View{{Name: "amy", State: "alive", Reserve: reserve, Away: 2}}

@@ -19,7 +19,7 @@ const (
 	maxStallLogged = 20               // names, and reasons, in one warning
 )
 
-// NoteTick checks the limits, the majority, and the dead data, and starts to monitor
+// NoteTick checks the limits, the majority, the debt, and the dead data, and starts to monitor
 // collection if the engine has tombstones. Call it after each of the engine's ticks, with core.Mu
 // held for writing.
 func (m *Monitor) NoteTick(e *engine.Engine) {
@@ -28,6 +28,7 @@ func (m *Monitor) NoteTick(e *engine.Engine) {
 	m.logLimits(now, m.limits)
 	m.checkIncomplete(now, e)
 	m.checkMajority(now, e)
+	m.checkDebt(e)
 	m.checkDeadData(now, e)
 	m.checkReserve(e)
 	if !m.hasTombstones && e.OldestDead() > 0 {
