@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/state"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
@@ -93,6 +94,30 @@ func (rc *recovery) reviewCreditor(p *peer, m *message.Message, theirs *vector.V
 
 	if rc.mayBeCreditor(p) && rc.state.IsClean() && !rc.audit.failed {
 		rc.requestResyncWith(p)
+	}
+}
+
+// recordDisputes records whether the resync's peer retains an update of r that this node has
+// given up for a replacement that never came. theirs lists the updates that only the peer retains.
+func (rc *recovery) recordDisputes(r *state.Replica, theirs []message.RepairDot) {
+	isDisputed := func(d message.RepairDot) bool {
+		return rc.state.RejectsDoubted(clock.Dot{Replica: r.ID, Version: d.Version})
+	}
+	if rc.state.Doubts() == nil || !slices.ContainsFunc(theirs, isDisputed) {
+		return
+	}
+	if rc.resync.disputed == nil {
+		rc.resync.disputed = map[clock.Replica]bool{}
+	}
+	rc.resync.disputed[r.ID] = true
+}
+
+// onSpared records that the resync's peer lacks d, but has not declared it dead. If its account
+// covers d, it does not apply its A yet, and so cannot repay a debtor that rejects its tombstones.
+func (rc *recovery) onSpared(d clock.Dot) {
+	rs := &rc.resync
+	if rs.account != nil && rs.account.Covers(d) && rc.state.Doubts() != nil && rc.state.IsCollecting() {
+		rs.account = nil
 	}
 }
 

@@ -3,6 +3,7 @@
 package engine_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -193,6 +194,34 @@ func TestCreditorDoesNotInheritDebt(t *testing.T) {
 	w.resyncOnce(keeper, w.debtor)
 	if isInDebt(keeper) || keeper.status().Tombstones > 0 {
 		t.Errorf("Debt = %v with %d tombstones, want neither", keeper.e.Debt(), keeper.status().Tombstones)
+	}
+}
+
+// A keeper that has heard of no collection declares nothing dead, and a debtor rejects its tombstone.
+// The debt must not end while the debtor shows the value. A keeper of release 0.14 ignores the floors
+// in a comparison.
+func TestKeeperRepaysOnlyWithTheDelete(t *testing.T) {
+	t.Parallel()
+	for _, readsFloors := range []bool{true, false} {
+		w := newDebtWorld(t, collecting)
+		w.crash(w.creditor)
+		w.rewrite(func(m *message.Message) {
+			m.Reports = nil
+			if m.Repair != nil && !readsFloors {
+				step := *m.Repair
+				step.Hashes = slices.Clone(step.Hashes)
+				for i := range step.Hashes {
+					step.Hashes[i].Floor = 0
+				}
+				m.Repair = &step
+			}
+		})
+		w.cut = nil
+		w.announce()
+		w.until(time.Minute, "the delete is acknowledged", func() bool { return acknowledges(w.debtor, w.deleted) })
+		if got := w.debtor.valueOf("k"); got != "" {
+			t.Errorf("reading floors: %t; the debtor acknowledges the delete, and shows k = %q", readsFloors, got)
+		}
 	}
 }
 

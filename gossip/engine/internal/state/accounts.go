@@ -51,6 +51,9 @@ func (a *Account) of(id clock.Replica) clock.Version {
 	return a.vector.Version(id)
 }
 
+// Covers reports whether the peer's A covers d.
+func (a *Account) Covers(d clock.Dot) bool { return d.Version <= a.of(d.Replica) }
+
 // OwnAccount returns the account that this node gives while it is dirty. It returns nil if an update
 // was withdrawn, because A then does not apply to every key.
 func (st *State) OwnAccount() *message.Account {

@@ -67,6 +67,9 @@ func (st *State) Owed(isExact func(*Replica) bool) []message.Range {
 			ranges = append(ranges, message.Range{Replica: r.ID, From: r.Accounted, Through: r.Head})
 		}
 	}
+	if floor := st.need.refused; st.lacksRefused() {
+		ranges = append(ranges, message.Range{Replica: floor.Replica, From: st.VersionOf(floor.Replica), Through: floor.Version})
+	}
 	return ranges
 }
 
@@ -160,10 +163,12 @@ func (st *State) Repay(a *Account, disputed map[clock.Replica]bool) {
 		if r := st.Lookup(rng.Replica); r != nil && !r.Pruned {
 			held = min(held, r.Version)
 		}
-		if !disputed[rng.Replica] {
-			rng.From = max(rng.From, st.vouchedBy(a, rng.Replica))
-		}
-		if rng.From < held {
+
+		switch vouched := st.vouchedBy(a, rng.Replica); {
+		case vouched <= rng.From || disputed[rng.Replica]:
+			rest = append(rest, rng)
+		case vouched < held:
+			rng.From = vouched
 			rest = append(rest, rng)
 		}
 	}

@@ -61,7 +61,9 @@ func (st *State) isOpenHole(d clock.Dot) bool {
 
 // RejectsDoubted reports whether this node rejects d, although the update that replaced it may never
 // have come. If a peer retains d, its account then proves nothing, because this node has neither.
-func (st *State) RejectsDoubted(d clock.Dot) bool { return st.mayLackSuccessor(d) && !st.isOpenHole(d) }
+func (st *State) RejectsDoubted(d clock.Dot) bool {
+	return st.collection.hasBegun && st.mayLackSuccessor(d) && !st.isOpenHole(d)
+}
 
 // mayLackSuccessor reports whether d is in doubt, and this node still lacks an awaited update.
 func (st *State) mayLackSuccessor(d clock.Dot) bool {
