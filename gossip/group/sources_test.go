@@ -189,7 +189,7 @@ func TestStrandedCopyNamesForget(t *testing.T) {
 		time.Sleep(15 * time.Minute)
 
 		wantText(t, "Synced", r.Synced(within(t, 15*time.Minute)), "no live member is synced", "Host.Forget")
-		wantText(t, "Await", r.Await(within(t, time.Minute), token), "cannot verify writes", "Host.Forget")
+		wantText(t, "Await", r.Await(within(t, time.Minute), token), "cannot verify the token yet")
 
 		fixture.Must(t, x.Forget(t.Context(), "g", "a"))
 		fixture.Must(t, x.Forget(t.Context(), "g", "b"))

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -85,7 +84,7 @@ func checkLateWrites(t *testing.T, cases []lateWriteCase) {
 }
 
 // After a total outage, a replacement and a returning node have each collected deletes that the other has missed. They
-// cannot verify each other's writes while a voter is missing. The errors say so, and their remedy works.
+// verify each other's writes although a voter is missing.
 func TestConfirmAfterTotalOutage(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{DetectAfter: 5 * time.Second, Faults: memnet.Faults{MinDelay: time.Millisecond}})
@@ -104,8 +103,7 @@ func TestConfirmAfterTotalOutage(t *testing.T) {
 		work(old, "before")
 		fixture.Must(t, errors.Join(old.Close(), b.Close()))
 		time.Sleep(10 * time.Second)
-		var log fixture.Log
-		c := start("c", log.Use)
+		c := start("c")
 		work(c, "during")
 		b = start("b", stored)
 		time.Sleep(time.Minute)
@@ -118,20 +116,9 @@ func TestConfirmAfterTotalOutage(t *testing.T) {
 			"Await on b":   func(ctx context.Context) error { return b.Await(ctx, c.Token()) },
 			"Await on c":   func(ctx context.Context) error { return c.Await(ctx, b.Token()) },
 		}
-		const want = "unreachable: old; bring them back, or use Retire"
-		for name, call := range calls {
-			err := call(within(t, time.Minute))
-			if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), want) {
-				t.Errorf("%s = %v, want a timeout that says %q", name, err, want)
-			}
-		}
-		if len(log.Lines(want)) == 0 {
-			t.Errorf("the log of c does not say %q:\n%s", want, log.String())
-		}
-		fixture.Must(t, c.Retire(t.Context(), "old"))
 		for name, call := range calls {
 			if err := call(within(t, time.Minute)); err != nil {
-				t.Errorf("%s after Retire = %v", name, err)
+				t.Errorf("%s = %v, want nil", name, err)
 			}
 		}
 	})
