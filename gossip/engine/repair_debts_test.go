@@ -271,6 +271,21 @@ func TestDebtIsWrittenOff(t *testing.T) {
 	}
 }
 
+// An account that does not fit in a message is left out. That must not keep a minority dirty.
+func TestMinorityNeedsNoAccount(t *testing.T) {
+	t.Parallel()
+	w := newCollectedWorld(t, 1, 5)
+	a, b := w.nodes[0], w.nodes[1]
+	w.intercept = withoutAccount(w)
+	w.connectOnly(a, b)
+	for _, other := range w.nodes[2:] {
+		w.setPeerState(other, engine.PeerFailed, a, b)
+	}
+	a.e.RequireResync()
+	b.e.RequireResync()
+	w.until(time.Minute, "both are clean", func() bool { return a.e.Clean() && b.e.Clean() })
+}
+
 // An account is void if its node finds a damaged copy during the comparison. The other node would
 // otherwise account for that update, and declare it dead.
 func TestDamageVoidsAccount(t *testing.T) {

@@ -33,7 +33,7 @@ func AccountOf(theirs *vector.Vector, ack *message.Message) *Account {
 		return nil
 	}
 
-	a.below = clock.NewVector(ack.Account.Below)
+	a.below = clock.NewVector(slices.Clone(ack.Account.Below))
 	a.missed = map[clock.Replica]bool{}
 	for _, x := range ack.Account.Below {
 		if x.Version == 0 {
