@@ -111,7 +111,7 @@ func (n node) String() string {
 	} else if !n.clean() {
 		status = "behind"
 	}
-	return fmt.Sprintf("%-6s V=%v A=%v retains %v", status, n.vector, n.accounted, n.retained)
+	return fmt.Sprintf("%-6s V=%v A=%v retains %v owes %v", status, n.vector, n.accounted, n.retained, n.debt)
 }
 
 func (st step) String() string {

@@ -41,7 +41,9 @@ type node struct {
 	declaredDead set   // updates above A that a peer has declared dead
 	surveyed     group // the peers that the current survey has joined
 	overdue      set   // the horizon when that survey began
+	debt         set   // updates that V covers, but whose effects this node may lack
 	needsResync  bool
+	openEnded    bool // the resync has a reason that no account can remove
 	collecting   bool // this node has heard that something was collected
 
 	erased set // ghost: the values erased by the deletes that this node has applied
@@ -56,6 +58,12 @@ func (n *node) dead() set {
 	}
 	return (n.accounted | n.declaredDead) &^ n.retained
 }
+
+// account returns the updates for which n vouches in a resync. It has applied its own deletes.
+func (n *node) account() set { return n.accounted | n.wrote }
+
+// unexplained returns the holes above A whose superseder n cannot name.
+func (n *node) unexplained() set { return n.vector &^ (n.account() | n.retained | n.replaced) }
 
 // requireResync makes n need a resync, and restarts its survey.
 func (n *node) requireResync() { n.needsResync, n.surveyed, n.overdue = true, 0, 0 }
@@ -79,6 +87,16 @@ func (s *state) written() (all set) {
 		all |= s.node[i].wrote
 	}
 	return all
+}
+
+// replicaOf returns all updates of the replica that wrote the single update u, if there is one.
+func (s *state) replicaOf(u set) set {
+	for i := range s.node {
+		if wrote := s.node[i].wrote; wrote&u != 0 {
+			return wrote
+		}
+	}
+	return 0
 }
 
 // erasedBy returns the values that the authors of the deletes among these updates had seen.
@@ -135,6 +153,7 @@ func (s *state) applyBatch(i, j int, batch set) {
 	}
 	n.vector |= batch
 	n.horizon &^= n.vector
+	n.debt |= p.debt & batch &^ p.retained
 	s.apply(n, batch&p.retained)
 }
 
@@ -148,6 +167,7 @@ func (s *state) join(i, j int) {
 	settles := adopts && (p.vector | n.accounted | n.retained | n.replaced).covers(n.vector)
 	mine, theirs := n.retained&p.vector&^p.retained, p.retained&^n.retained
 	dead, refused := mine&p.dead(), theirs&n.dead()
+	disputed := s.replicaOf(refused & n.debt)
 
 	// Each node applies the updates that only the other retains, unless it knows that they are
 	// dead.
@@ -159,7 +179,8 @@ func (s *state) join(i, j int) {
 	}
 	n.raiseFloor(p.floor)
 
-	// A dead tombstone goes only if A is about to cover what it has superseded.
+	// A dead tombstone goes only if A is about to cover what it has superseded. Only a clean peer
+	// guarantees that.
 	n.needsResync = n.needsResync || dead != 0
 	if dead &= n.retained; !adopts {
 		dead &^= s.deletes
@@ -168,11 +189,18 @@ func (s *state) join(i, j int) {
 	n.retained &^= dead
 	n.collecting = n.collecting || dead != 0
 
-	if adopts {
-		n.accounted |= p.vector
-	}
+	// The node inherits the debt for the holes that it cannot explain, and the peer repays the rest.
+	// A peer repays nothing of a replica if it retains an owed update that the node has refused.
+	n.debt |= p.debt & n.unexplained()
+	n.debt &^= p.account() &^ p.debt &^ disputed
+	n.accounted |= p.account()
+
 	if settles {
-		n.horizon, n.needsResync = 0, false
+		n.horizon = 0
+	}
+	isInformed := n.account().covers(n.floor)
+	if settles || (isInformed && !n.openEnded) {
+		n.needsResync = false
 	}
 	if n.surveyed == 0 {
 		n.overdue = n.horizon
@@ -181,15 +209,34 @@ func (s *state) join(i, j int) {
 }
 
 // conclude ends the survey of node i, which has joined all of these members. The node stops waiting
-// for the updates of other replicas, unless it heard of them after the survey began.
+// for the updates of other replicas, unless it heard of them after the survey began. It records a
+// debt if its account does not cover their floors, or if it stops waiting without a majority.
 func (s *state) conclude(i int, members group) {
 	n := &s.node[i]
+	if members == 1<<i && n.surveyed == 0 {
+		n.overdue = n.horizon // the survey of a node that is alone begins now
+	}
+
+	var absent, abandoned, owed set
 	for r := range s.node {
+		if members.has(r) {
+			continue
+		}
+
 		wrote := s.node[r].wrote
-		if !members.has(r) && n.overdue.covers(n.horizon&wrote) {
-			n.horizon &^= wrote
+		absent |= wrote
+		if n.overdue.covers(n.horizon & wrote) {
+			abandoned |= n.horizon & wrote
+		}
+		if n.needsResync && !n.accounted.covers(n.floor&n.vector&wrote) {
+			owed |= n.vector & wrote &^ n.accounted
 		}
 	}
+
+	if owed != 0 || (abandoned != 0 && !members.isMajority()) {
+		n.debt |= owed | n.unexplained()&absent
+	}
+	n.horizon &^= abandoned
 	n.needsResync, n.surveyed, n.overdue = false, 0, 0
 }
 
@@ -221,6 +268,7 @@ type design struct {
 	cutBatches   bool // a batch may end before the last update that its sender knows of the replica
 
 	noAccounted bool // only a clean node can tell that an update is dead
+	noDebts     bool // a survey forgets the deletes for which no member has accounted
 	noMajority  bool // any group of members may collect
 }
 
@@ -233,6 +281,10 @@ func (d design) advanceAccounted(s *state) {
 		} else if d.noAccounted {
 			n.accounted, n.declaredDead = 0, 0
 		}
+		if d.noDebts {
+			n.debt = 0
+		}
+		n.openEnded = n.openEnded && n.needsResync
 		n.replaced &^= n.accounted
 		n.declaredDead &^= n.accounted
 		n.overdue &= n.horizon
@@ -275,6 +327,7 @@ func (d design) do(s state, st step) state {
 		s.join(st.node, st.peer)
 	case requireResync:
 		s.node[st.node].requireResync()
+		s.node[st.node].openEnded = true
 	case conclude:
 		s.conclude(st.node, st.members)
 	case collect:
@@ -319,7 +372,7 @@ func (d design) steps(all []step, s *state) []step {
 			if !members.has(i) {
 				continue
 			}
-			if !n.clean() && members&^n.surveyed == 1<<i && members.isMajority() {
+			if !n.clean() && members&^n.surveyed == 1<<i {
 				all = append(all, step{action: conclude, node: i, members: members})
 			}
 			if n.retained&s.deletes != 0 && s.agree(i, members) && (members.isMajority() || d.noMajority) {

@@ -2,7 +2,7 @@ package spec
 
 import (
 	"flag"
-	"slices"
+	"math/bits"
 	"testing"
 )
 
@@ -33,48 +33,102 @@ var (
 	staysDeleted = ofEachNode("a node that has applied a delete never shows a value that the deleter had seen",
 		func(_ *state, n *node) bool { return n.retained&n.erased == 0 })
 
-	cleanIsExact = ofEachNode("a clean node that covers a delete never shows a value that the deleter had seen",
-		func(s *state, n *node) bool { return !n.clean() || n.retained&s.erasedBy(n.vector) == 0 })
+	cleanIsExact = ofEachNode("a clean node that covers a delete, and does not owe it, never shows a value that the deleter had seen",
+		func(s *state, n *node) bool { return !n.clean() || n.retained&s.erasedBy(n.vector&^n.debt) == 0 })
 
 	// cleanIsExact does not hold if a later update has replaced the delete; see TestReplacedDelete.
-	cleanHidesDeleted = ofEachNode("a clean node that covers the latest update never shows a value that it has deleted",
+	cleanHidesDeleted = ofEachNode("a clean node that covers the latest update never shows a value that it has deleted, unless it owes that update",
 		func(s *state, n *node) bool {
-			return !n.clean() || n.retained&s.erasedBy(n.vector&s.written().latest()) == 0
+			return !n.clean() || n.retained&s.erasedBy(n.vector&s.written().latest()&^n.debt) == 0
 		})
 
 	keepsWrites = ofEachNode("a node that covers a write retains it, unless something supersedes it",
 		func(s *state, n *node) bool { return n.retained.covers(s.written().latest() &^ s.deletes & n.vector) })
-
-	converges = &property{"resyncs among all nodes end with all clean and equal", design.converges}
 )
 
-// converges reports whether rounds of resyncs, in which each node takes its turn with each peer,
-// lead to a state that is clean, equal, and stable. A survey concludes only with all nodes.
-func (d design) converges(from *state) bool {
-	const maxRounds = 6
-	s := *from
-	for range maxRounds {
-		before := s
-		for i := range s.node {
-			for j := range s.node {
-				if i != j {
-					s.fetch(i, j)
-					d.advanceAccounted(&s)
-					s.join(i, j)
-					d.advanceAccounted(&s)
-				}
-			}
-			if s.node[i].surveyed|1<<i == everyone {
-				s.conclude(i, everyone)
-				d.advanceAccounted(&s)
+// converges returns the property that every group of survivors converges. It remembers the runs that
+// have converged, so it is for one exploration.
+func converges() *property {
+	known := map[run]bool{}
+	return &property{"whichever nodes vanish, resyncs leave the survivors clean and equal", func(d design, s *state) bool {
+		for survivors := group(1); survivors <= everyone; survivors++ {
+			if !d.converges(newRun(*s, survivors), maxRounds, known) {
+				return false
 			}
 		}
-		if s == before {
-			differs := func(n node) bool { return n.retained != s.node[0].retained }
-			return s.agree(0, everyone) && !slices.ContainsFunc(s.node[:], differs)
+		return true
+	}}
+}
+
+const maxRounds = 6
+
+// run is a state from which only the survivors act.
+type run struct {
+	state     state
+	survivors group
+}
+
+// newRun returns a run without the ghost fields and the states of the vanished nodes, which cannot
+// affect it.
+func newRun(s state, survivors group) run {
+	s.erases = [maxOps]set{}
+	for i := range s.node {
+		s.node[i].erased = 0
+		if !survivors.has(i) {
+			s.node[i] = node{wrote: s.node[i].wrote}
 		}
 	}
-	return false
+	return run{s, survivors}
+}
+
+// converges reports whether rounds of resyncs, in which each survivor takes its turn with each other
+// one, lead to a state in which they are clean, equal, and stable.
+func (d design) converges(r run, rounds int, known map[run]bool) bool {
+	if known[r] || rounds == 0 {
+		return known[r]
+	}
+
+	next := r
+	for i := range next.state.node {
+		if r.survivors.has(i) {
+			d.takeTurn(&next.state, i, r.survivors)
+		}
+	}
+
+	if next == r {
+		known[r] = r.state.areEqual(r.survivors)
+	} else {
+		known[r] = d.converges(next, rounds-1, known)
+	}
+	return known[r]
+}
+
+// takeTurn makes node i resync with the other members, and conclude its survey if that is complete.
+func (d design) takeTurn(s *state, i int, members group) {
+	for j := range s.node {
+		if i != j && members.has(j) {
+			s.fetch(i, j)
+			d.advanceAccounted(s)
+			s.join(i, j)
+			d.advanceAccounted(s)
+		}
+	}
+
+	if n := &s.node[i]; !n.clean() && members&^n.surveyed == 1<<i {
+		s.conclude(i, members)
+		d.advanceAccounted(s)
+	}
+}
+
+// areEqual reports whether these members are clean, and have the same vector and the same update.
+func (s *state) areEqual(members group) bool {
+	first := bits.TrailingZeros8(uint8(members))
+	for j := range s.node {
+		if members.has(j) && s.node[j].retained != s.node[first].retained {
+			return false
+		}
+	}
+	return s.agree(first, members)
 }
 
 func TestDesign(t *testing.T) {
@@ -88,7 +142,7 @@ func TestDesign(t *testing.T) {
 		"resyncs":   {ops: *ops - 1, cutBatches: *cut, extraResyncs: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			properties := []*property{staysDeleted, cleanHidesDeleted, keepsWrites, converges}
+			properties := []*property{staysDeleted, cleanHidesDeleted, keepsWrites, converges()}
 			r := d.explore(properties...)
 			t.Logf("%d operations, %d states", d.ops, r.states)
 			for _, p := range properties {
@@ -100,17 +154,23 @@ func TestDesign(t *testing.T) {
 	}
 }
 
-// Without either safeguard, a deleted value comes back on a node that has applied the delete.
+// Without the accounted vector or the majority condition of collection, a deleted value comes back
+// on a node that has applied the delete. Without debts, a clean node shows one and cannot tell.
 func TestSafeguardsAreNeeded(t *testing.T) {
-	for name, d := range map[string]design{
-		"accounted vector": {ops: 2, extraResyncs: true, noAccounted: true},
-		"majority":         {ops: 3, noMajority: true},
+	for _, tt := range []struct {
+		name    string
+		without design
+		breaks  *property
+	}{
+		{"accounted vector", design{ops: 2, extraResyncs: true, noAccounted: true}, staysDeleted},
+		{"majority", design{ops: 3, noMajority: true}, staysDeleted},
+		{"debts", design{ops: 2, noDebts: true}, cleanHidesDeleted},
 	} {
-		t.Run(name, func(t *testing.T) {
-			r := d.explore(staysDeleted)
-			trace, ok := r.traces[staysDeleted]
+		t.Run(tt.name, func(t *testing.T) {
+			r := tt.without.explore(tt.breaks)
+			trace, ok := r.traces[tt.breaks]
 			if !ok {
-				t.Fatalf("no counterexample to %q in %d states, want one", staysDeleted.claim, r.states)
+				t.Fatalf("no counterexample to %q in %d states, want one", tt.breaks.claim, r.states)
 			}
 			t.Logf("counterexample after %d states:%s", r.states, trace)
 		})
