@@ -259,14 +259,14 @@ func (c *checker) checkRepeated(n *Node, before priorState, m *message.Message) 
 func (c *checker) senderState(n *Node, to string, m *message.Message) *senderState {
 	w := &n.observed
 	if w.sender == nil {
-		w.sender = &senderState{vector: n.engine.Vector(), surveyed: w.surveyed}
+		w.sender = &senderState{vector: n.engine.Vector()}
 	}
 	if m.From != n.engine.Self() {
 		return nil // m was built by the previous incarnation, in the same event
 	}
 	k := w.sender
 	if !n.clean {
-		k = &senderState{vector: w.sender.vector, surveyed: w.surveyed, dirty: true, horizon: n.advertisedHorizon()}
+		k = &senderState{vector: w.sender.vector, dirty: true, horizon: n.advertisedHorizon()}
 	}
 	key := snapshotKey{m.From.Epoch, to, m.Exchange}
 	switch {
