@@ -166,10 +166,9 @@ func (s *swarm) checkSurvivors() error {
 		return s.describeSurvivors(err)
 	}
 
-	mustCollect := func(n *sim.Node) bool {
-		hasMajority := n.Engine().HasMajority(n.Clock())
-		return hasMajority && len(written) == len(nodes) // relays collect nothing
-	}
+	// Relays collect nothing, so they attach their spaces first.
+	s.attachLate()
+	mustCollect := func(n *sim.Node) bool { return n.Engine().HasMajority(n.Clock()) }
 	err = s.Until(time.Minute, "the survivors have collected all tombstones", func() bool {
 		return waitingTombstones(nodes) == 0 || !slices.ContainsFunc(nodes, mustCollect)
 	})
