@@ -29,7 +29,7 @@ type call struct {
 // without, because ack requests could hide a fault of ordinary replication.
 func (c *cluster) mayConfirm(n *sim.Node) {
 	isLikely := c.profile.replacesNodes || n.Starting()
-	if !c.paused[n] && (isLikely || chance(c.callRand, 4)) && !c.members.mayAbandonRepair() {
+	if !c.paused[n] && (isLikely || chance(c.callRand, 4)) {
 		c.confirm(n, between(c.callRand, 0, 5*time.Second))
 	}
 }
@@ -49,12 +49,15 @@ func (c *cluster) confirm(n *sim.Node, timeout time.Duration) {
 }
 
 // confirmEverywhere makes all running nodes call Confirm, and returns an error unless they succeed.
-func (c *cluster) confirmEverywhere() error {
+func (c *cluster) confirmEverywhere() error { return c.confirmWithin(settleTime) }
+
+// confirmWithin is like confirmEverywhere, with the given time limit.
+func (c *cluster) confirmWithin(limit time.Duration) error {
 	for _, n := range c.staying() {
-		c.confirm(n, 2*settleTime)
+		c.confirm(n, 2*limit)
 	}
 
-	if ok, err := c.runUntil(settleTime, func() bool { return len(c.calls) == 0 }); ok || err != nil {
+	if ok, err := c.runUntil(limit, func() bool { return len(c.calls) == 0 }); ok || err != nil {
 		return err
 	}
 	stuck := c.calls[0]
@@ -68,7 +71,7 @@ func (c *cluster) confirmWithoutCrashed() error {
 	if len(c.staying()) == len(c.Nodes()) || chance(c.callRand, 2) {
 		return nil
 	}
-	if !slices.ContainsFunc(servers(c.staying()), isUpToDate) || c.members.mayAbandonRepair() {
+	if !slices.ContainsFunc(servers(c.staying()), isSynced) {
 		return nil
 	}
 
@@ -81,8 +84,8 @@ func (c *cluster) confirmWithoutCrashed() error {
 	return c.confirmEverywhere()
 }
 
-// isUpToDate reports whether n is neither starting nor being repaired.
-func isUpToDate(n *sim.Node) bool { return !n.Starting() && n.Engine().Clean() }
+// isSynced reports whether n has finished its initial sync.
+func isSynced(n *sim.Node) bool { return !n.Starting() }
 
 // runFor lets d pass, and checks the calls that return meanwhile.
 func (c *cluster) runFor(d time.Duration) error {

@@ -48,6 +48,22 @@
 // writes it with a TTL, or renews such a value. The later change must win, even once it has
 // expired.
 //
+// # Vanishing servers
+//
+// In the profile "vanishing", the servers first diverge: new ones start behind a partition, or
+// replace the whole cluster after an outage, or some are away for longer than RemoveAfter. The
+// network then heals, and up to all servers but one crash, usually at a random event of the first
+// resyncs. No node uses Retire or ExcludeAfter. Besides the second and third rules:
+//
+//   - Each survivor is clean, and Confirm succeeds on it, within RemoveAfter plus 20 seconds.
+//   - The survivors show the same values.
+//   - If a survivor shows a value although it has seen the version that removed it, Engine.Debt
+//     covers that version.
+//   - If the survivors have a majority, they collect all tombstones outside the reserve.
+//
+// For these rules, the oracle also reads the engines. In some runs, one server then returns, and
+// the same rules apply. In half of the runs, all return in the end, and no debt may remain.
+//
 // # Confirm
 //
 // Some writers call Confirm with Live, under all faults. Right after the event that lets a call
@@ -79,13 +95,12 @@
 //   - The second rule leaves out presence, which is hidden while its writer is unreachable
 //     ("Presence"), and keys whose timestamps may be corrected (C1).
 //   - Other nodes may hide or delete a confirmed presence value if its writer has been unreachable
-//     ("Presence values"). After a partition with ExcludeAfter or Retire, a node may still show a
-//     value whose delete was confirmed ("Forgotten deletes").
+//     ("Presence values").
 //
 // # Limits of the scenarios
 //
 //   - The last rule applies only if no clock was wrong ("After a write from the future").
-//   - Every node returns in the end, and at most one disk is lost (W1, D2).
+//   - The first rule applies only if every node returns. At most one disk is lost (W1, D2).
 //   - Apart from "late_writes" and "long_absence", a node changes an existing key only if it shows
 //     the key's last change (D5).
 //   - A node that may lack a key's last change writes it with a TTL only if no earlier write lasts
@@ -103,10 +118,8 @@
 //     have excluded each other by force ("Exceptions for clocks").
 //   - In a run with TTLs, a process that has received no updates restarts if its clock is set back
 //     ("Clocks", for a node that is alone).
-//   - With ExcludeAfter or Retire, once a partition has interrupted a repair, no node calls Confirm
-//     until all nodes have returned and agree ("Forgotten deletes").
-//   - Confirm must succeed while crashed nodes stay down only if some running server is synced and
-//     clean ("Blocked resync", and the comment on gossip.Live).
+//   - Confirm must succeed while crashed nodes stay down only if some running server has finished
+//     its initial sync (the comments on gossip.Live and on Engine.Synced).
 //   - Runs with clients have no presence types, because a node shows only the presence of its own
 //     members ("Presence").
 package strict

@@ -13,7 +13,7 @@ import (
 
 func (c *cluster) randomNode() *sim.Node { return pick(c.rng, c.Nodes()...) }
 
-// staying returns the nodes that are up and not leaving. At least two of them are servers.
+// staying returns the nodes that are up and not leaving. At least one of them is a server.
 func (c *cluster) staying() []*sim.Node {
 	return slices.DeleteFunc(slices.Clone(c.Nodes()), func(n *sim.Node) bool { return !n.Up() || n.Leaving() })
 }
@@ -109,10 +109,14 @@ func (c *cluster) mayStop(n *sim.Node) bool {
 
 func (c *cluster) crash() {
 	if n := c.randomUpNode(); c.mayStop(n) {
-		c.breakStreams(n)
-		c.Crash(n)
-		c.members.disturb(n, c.elapsed())
+		c.crashNode(n)
 	}
+}
+
+func (c *cluster) crashNode(n *sim.Node) {
+	c.breakStreams(n)
+	c.Crash(n)
+	c.members.disturb(n, c.elapsed())
 }
 
 func (c *cluster) leave() {

@@ -3,7 +3,6 @@
 package strict
 
 import (
-	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
@@ -31,9 +30,8 @@ type members struct {
 	hasFaults  bool
 	firstFault time.Duration
 
-	hasBeenCut   bool
-	hasCutRepair bool   // a partition has begun while a node was being repaired
-	split        *split // nil unless the first partition is the latest fault
+	hasBeenCut bool
+	split      *split // nil unless the first partition is the latest fault
 }
 
 // A contact is a process that receives messages, and a node that sends them.
@@ -95,10 +93,6 @@ func (m *members) retire(n *sim.Node, now time.Duration) {
 // cut records a partition of the given nodes.
 func (m *members) cut(cut sim.Cut, nodes []*sim.Node, now time.Duration) {
 	m.fault(now)
-	isInRepair := func(n *sim.Node) bool { return n.Up() && n.Engine().IsUnsure() }
-	if slices.ContainsFunc(nodes, isInRepair) {
-		m.hasCutRepair = true
-	}
 	if m.hasBeenCut {
 		return
 	}
@@ -124,12 +118,6 @@ func (m *members) mayBeOverdue(now time.Duration) bool {
 // mayHaveForced reports whether a side of a partition may have restored its majority by force.
 func (m *members) mayHaveForced(now time.Duration) bool {
 	return m.hasBeenCut && (m.hasRetired || m.mayBeOverdue(now))
-}
-
-// mayAbandonRepair reports whether a node may end its repair early, because it is cut off and gets
-// a majority by force.
-func (m *members) mayAbandonRepair() bool {
-	return m.hasCutRepair && (m.hasRetired || m.excludeAfter > 0)
 }
 
 // listsAlive reports whether the failure detector has told n that peer is a live member.

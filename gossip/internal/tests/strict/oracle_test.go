@@ -35,9 +35,10 @@ type change struct {
 	at      time.Duration
 	node    string
 	what    string
-	added   int   // the value that it wrote, or 0
-	removed []int // the values that it deleted or replaced
-	expiry  *span // when the added value expires, or nil
+	dot     clock.Dot // of the last update that the call wrote
+	added   int       // the value that it wrote, or 0
+	removed []int     // the values that it deleted or replaced
+	expiry  *span     // when the added value expires, or nil
 
 	isShared    bool // another node has shown its effect
 	isForgotten bool // its node has lost its disk since

@@ -67,8 +67,7 @@ func (c *cluster) checkConfirmed(call *call) error {
 	return nil
 }
 
-// checkShows returns an error unless reads on n reflect each write of a call, or a later one. After
-// a majority has been restored by force, a delete may have been collected before it reached n.
+// checkShows returns an error unless reads on n reflect each write of a call, or a later one.
 func (c *cluster) checkShows(n *sim.Node, call *call) error {
 	for _, w := range call.writes {
 		k := w.key
@@ -79,9 +78,7 @@ func (c *cluster) checkShows(n *sim.Node, call *call) error {
 
 		got := k.read(m, k)
 		ch := w.change()
-		mayBeForgotten := ch.added == 0 && c.members.mayHaveForced(c.elapsed())
-		mustRemove := !ch.followsTTL && !mayBeForgotten
-		showsRemoved := mustRemove && len(without(ch.removed, got)) < len(ch.removed)
+		showsRemoved := !ch.followsTTL && len(without(ch.removed, got)) < len(ch.removed)
 		lacksAdded := ch.added != 0 && !slices.Contains(got, ch.added) && !c.mayHide(n, w)
 		if showsRemoved || lacksAdded {
 			return fmt.Errorf("%w (%s at %v): %s", errStale, ch.what, ch.at, k.describe(n, got, k.want))
