@@ -25,6 +25,12 @@
 //
 //	go test -tags long ./gossip/transport/swim/internal/tests/random -run TestOrdinaryUse -absences -rounds 1
 //
+// With -vanishing, each history has one partition or total outage. Just after it, up to all servers
+// but one are killed for good, and none is retired. Within RemoveAfter plus two minutes, the
+// survivors must confirm and await each other's writes. They then leave:
+//
+//	go test -tags long ./gossip/transport/swim/internal/tests/random -run TestOrdinaryUse -vanishing -seeds 20
+//
 // Every stop is judged. The last copy of a key may be lost only after a server that had it has
 // crashed, lost its disk, or reported a loss when it stopped, or with a cluster that was only in
 // memory. In some rounds, or in all with -shutdowns, all servers stop in a random order, with

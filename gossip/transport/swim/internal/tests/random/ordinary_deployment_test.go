@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
 	"net/netip"
@@ -86,7 +85,6 @@ type server struct {
 	node    *gossip.Node // nil until Start has returned
 	data    model.Map[string]
 	table   table
-	log     fixture.Log
 	cancel  context.CancelFunc // interrupts Start and Synced
 	stopErr error              // the result of the call that stopped it
 
@@ -303,9 +301,9 @@ func (d *deployment) start(machines ...*machine) (started []*server) {
 // would, to connect it to the virtual network.
 func (d *deployment) startNode(ctx context.Context, s *server) (*gossip.Node, error) {
 	m := s.machine
-	logger := slog.New(slog.NewTextHandler(&s.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	logger := slog.New(slog.DiscardHandler)
 	if *historyFlag {
-		logger = slog.New(slog.NewTextHandler(io.MultiWriter(&s.log, serverLog{d.history}), nil))
+		logger = slog.New(slog.NewTextHandler(serverLog{d.history}, nil))
 	}
 
 	key := bytes.Repeat([]byte{7}, 32)

@@ -5,7 +5,6 @@ package random
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -30,7 +29,7 @@ var ordinaryScripts = []ordinaryScript{
 	{"dead voter", setup{size: 3, hasService: true}, playDeadVoter},
 	{"dead member on each side", setup{size: 4, hasService: true}, playDeadMembers},
 	{"both sides collect", setup{size: 16, hasService: true}, playMerge},
-	{"dead voter after both collect", setup{size: 3, hasService: true}, playBlockedMerge},
+	{"dead voter after both collect", setup{size: 3, hasService: true}, playMergeWithDeadVoter},
 	{"server leaves for weeks", setup{size: 3, stored: true}, playWeeksAway},
 	{"shutdowns with one directory", setup{size: 4, someStored: 1, hasService: true}, playShutdowns},
 }
@@ -118,15 +117,11 @@ func playDeadMembers(op *operator) {
 	op.expectNoStall()
 }
 
-// expectNoStall checks that the calls between two old servers succeed without any Retire. Servers
-// that were never ready got no writes, so they have collected nothing.
+// expectNoStall checks that the calls between two old servers succeed without any Retire.
 func (op *operator) expectNoStall() {
 	writer, reader := op.servers[0], op.servers[1]
 	if err := op.confirmAndAwait(writer, reader); err != nil {
 		op.oracle.failf(stalledCall, "after the partition: %q", err)
-	}
-	if lines := writer.log.Lines(blockedWarning); len(lines) > 0 {
-		op.oracle.failf(stalledCall, "%s logs %q, want no such warning", writer, lines)
 	}
 	op.recover()
 }
@@ -146,36 +141,12 @@ func playMerge(op *operator) {
 	op.recover()
 }
 
-// One of two new servers is down during such a merge. The calls between two old servers must stall
-// with errors that name it, and retiring it must end the stall.
-func playBlockedMerge(op *operator) {
+// One of two new servers is down during such a merge. The others must recover without Retire.
+func playMergeWithDeadVoter(op *operator) {
 	waiting := op.startCutOff(2)
-	op.client.burst(waiting[0])
-
-	// Without further writes on this side, some merges end without a stall.
-	for range 60 {
-		op.client.set(waiting[0], op.client.newKey("k"))
-		op.client.setTTL(waiting[1], "token")
-		op.wait(time.Second)
-	}
-	dead := waiting[1]
-	op.mergeWithout(dead)
-
-	writer, reader := op.servers[0], op.servers[1]
-	if err := op.confirmAndAwait(writer, reader); err == nil || !namesRemedy(err.Error(), dead) {
-		op.oracle.failf(stalledCall, "with %v down, the calls return %v, want errors that name it and Retire", dead, err)
-	}
-	if lines := writer.log.Lines(blockedWarning); len(lines) != 1 || !namesRemedy(lines[0], dead) {
-		op.oracle.failf(stalledCall, "with %v down, %s logs %q, want one warning that names it and Retire", dead, writer, lines)
-	}
-
-	if err := writer.node.Retire(op.t.Context(), dead.machine.name); err != nil {
-		op.oracle.failf(failedCall, "Retire: %v", err)
-	}
-	if err := op.confirmAndAwait(writer, reader); err != nil {
-		op.oracle.failf(stalledCall, "after Retire: %q", err)
-	}
-	op.recover()
+	op.collectUnsynced(waiting)
+	op.mergeWithout(waiting[1])
+	op.expectNoStall()
 }
 
 // A server leaves, restarts alone, and returns after weeks. The others revoke a row that it has
@@ -264,8 +235,6 @@ func playShutdowns(op *operator) {
 	}
 }
 
-const blockedWarning = "Confirm and Await must wait"
-
 // mergeWithout crashes servers for good, and then ends the partition.
 func (op *operator) mergeWithout(dead ...*server) {
 	for _, s := range dead {
@@ -285,15 +254,4 @@ func (op *operator) confirmAndAwait(writer, reader *server) error {
 	return op.call(2*callTimeout, func(context.Context) error {
 		return errors.Join(confirm(writer, gossip.Majority), await(reader, token))
 	})
-}
-
-// namesRemedy reports whether each line of a text names a server and Retire.
-func namesRemedy(text string, s *server) bool {
-	for line := range strings.Lines(text) {
-		_, advice, _ := strings.Cut(line, "unreachable")
-		if !strings.Contains(advice, s.machine.name) || !strings.Contains(advice, "Retire") {
-			return false
-		}
-	}
-	return true
 }
