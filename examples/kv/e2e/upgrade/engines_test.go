@@ -43,6 +43,7 @@ type (
 		Keys       int
 		Tombstones int
 		Clean      bool
+		InDebt     bool
 		Repaired   uint64
 		Live       uint64
 	}
@@ -75,6 +76,8 @@ type cluster struct {
 	packets  []envelope
 	loss     float64
 	multiKey bool // some writes have several keys
+
+	delivers func(envelope) bool // decides about each packet that is due; nil delivers all
 }
 
 func (c *cluster) node(name string) *engineProcess {
@@ -161,6 +164,9 @@ func (c *cluster) advance(steps, writeEvery int) {
 		due := c.packets
 		c.packets = nil
 		for _, p := range due {
+			if c.delivers != nil && !c.delivers(p) {
+				continue
+			}
 			n := c.node(p.To)
 			if err := c.try(n, request{Do: "step", Message: p.Message}); err != nil {
 				c.t.Fatalf("%s (%s): %v", n.name, n.release.name, err)

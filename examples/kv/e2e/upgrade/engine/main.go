@@ -57,6 +57,7 @@ type State struct {
 	Keys       int
 	Tombstones int
 	Clean      bool
+	InDebt     bool
 	Repaired   uint64 // updates received through repairs
 	Live       uint64 // updates received in live messages
 }
@@ -189,6 +190,6 @@ func (n *node) state() State {
 	hash := s.Hash.Bytes()
 	return State{
 		Vector: fmt.Sprint(n.Vector()), Hash: fmt.Sprintf("%x", hash), Keys: n.keys.Len(), Tombstones: s.Tombstones,
-		Clean: n.Clean(), Repaired: stats.Repaired, Live: stats.LiveApplied,
+		Clean: n.Clean(), InDebt: len(n.Debt()) > 0, Repaired: stats.Repaired, Live: stats.LiveApplied,
 	}
 }
