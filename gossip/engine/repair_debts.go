@@ -40,6 +40,9 @@ func (e *Engine) Debt() []message.Range {
 	return slices.Clone(e.state.Doubts().Ranges)
 }
 
+// HasWrittenOff reports whether this node's latest debt has ended without being repaid.
+func (e *Engine) HasWrittenOff() bool { return e.state.HasWrittenOff() }
+
 func (rc *recovery) rulingOn(p *peer) ruling {
 	if rc.creditors.doubts != rc.state.Doubts() {
 		return undecided

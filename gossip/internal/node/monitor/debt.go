@@ -26,11 +26,14 @@ func (m *Monitor) checkDebt(e *engine.Engine) {
 	}
 	m.isInDebt = isInDebt
 
-	if isInDebt {
+	switch {
+	case isInDebt:
 		const text = "this node is in debt: it may have missed deletes or writes of these nodes, " +
 			"and keeps working until a peer can supply them"
 		m.logNames(slog.LevelWarn, text, DebtNames(debt))
-	} else {
+	case e.HasWrittenOff():
+		m.log.Log(slog.LevelWarn, "this node is no longer in debt: no peer could repay it, so some deleted keys may stay")
+	default:
 		m.log.Log(slog.LevelInfo, "this node is no longer in debt")
 	}
 }

@@ -120,7 +120,7 @@ func (c *debtCluster) checkDebt(t *testing.T, want ...string) {
 		wantEnds = 1
 	}
 	begins := len(c.log.Lines(`level=WARN msg="this node is in debt`))
-	ends := len(c.log.Lines(`level=INFO msg="this node is no longer in debt`))
+	ends := len(c.log.Lines(`msg="this node is no longer in debt`))
 	if begins != 1 || ends != wantEnds {
 		t.Errorf("the debt begins %d times and ends %d times, want 1 and %d:\n%s", begins, ends, wantEnds, &c.log)
 	}
