@@ -342,8 +342,16 @@ func TestWholeClusterLeaves(t *testing.T) {
 		var all []*fixture.Node
 		for _, name := range nodeNames(20) {
 			all = append(all, fixture.Start(t, net, name))
-			all[len(all)-1].Set(t, name, "v")
 		}
+
+		// A node that never gets a member's farewell cannot tell that it has no directory, and so
+		// reports a loss.
+		knowsAll := func(n *fixture.Node) bool { return n.Status().Peers == len(all)-1 && n.Status().Synced }
+		fixture.Eventually(t, time.Minute, "the nodes know each other", fixture.All(all, knowsAll))
+		for _, p := range all {
+			p.Set(t, p.Name, "v")
+		}
+
 		begin := time.Now()
 		var wg sync.WaitGroup
 		for _, p := range all {
