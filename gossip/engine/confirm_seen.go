@@ -21,8 +21,9 @@ func (e *Engine) Reflects(d clock.Dot) (seen, void bool) { return e.state.Reflec
 // superseded it, even if [Engine.HasSeen] reports d as seen. It is safe for concurrent readers.
 //
 // A version beyond the doubted range shows that its writer is still running. It is in doubt only
-// while the doubts are about to end: the writer may be a creditor, or a live peer is sure to deliver
-// an awaited update. Otherwise, one lost update would block all of that writer's future calls.
+// while the writer may be a creditor, a live peer is sure to deliver an awaited update, or this
+// node is in debt and the writer is not a live peer. Otherwise, one lost update would block all of
+// that writer's future calls.
 func (e *Engine) IsInDoubt(d clock.Dot) bool {
 	doubts := e.state.Doubts()
 	if doubts == nil {

@@ -27,8 +27,8 @@ type ruling uint8
 
 const (
 	undecided ruling = iota
-	byAck            // its latest ACK has shown that
-	byResync         // only a resync has shown that, so its ordinary ACKs prove nothing
+	byAck            // its latest ACK has shown that it is not one
+	byResync         // only a resync has shown it, so its ordinary ACKs prove nothing
 )
 
 // Debt returns the versions whose effects this node may lack although its vector covers them,
@@ -69,8 +69,8 @@ func (rc *recovery) mayBeCreditor(p *peer) bool {
 	return (isDoubted || rc.state.IsInDebt()) && rc.rulingOn(p) == undecided
 }
 
-// reviewCreditor calls for a resync if m is an ACK whose sender, which has the vector theirs, can end
-// some of this node's doubts. Otherwise it rules the sender out.
+// reviewCreditor calls for a resync if m is an ACK whose sender, which has the vector theirs, can
+// end some of this node's doubts. Otherwise it rules the sender out.
 func (rc *recovery) reviewCreditor(p *peer, m *message.Message, theirs *vector.Vector) {
 	x := p.exchanges.outgoing
 	isAnswer := m.Kind == message.Ack && x != nil && x.id == m.Exchange
@@ -116,7 +116,8 @@ func (rc *recovery) recordDisputes(r *state.Replica, theirs []message.RepairDot)
 }
 
 // onSpared records that the resync's peer lacks d, but has not declared it dead. If its account
-// covers d, it does not apply its A yet, and so cannot repay a debtor that rejects its tombstones.
+// covers d, the peer does not yet use its A to declare updates dead. It then cannot repay a debtor,
+// which rejects its tombstones.
 func (rc *recovery) onSpared(d clock.Dot) {
 	rs := &rc.resync
 	if rs.account != nil && rs.account.Covers(d) && rc.state.Doubts() != nil && rc.state.IsCollecting() {
@@ -124,8 +125,8 @@ func (rc *recovery) onSpared(d clock.Dot) {
 	}
 }
 
-// settleDoubts accepts what the peer of a finished resync has vouched for. It rules out a peer whose
-// ACKs would otherwise call for one useless resync after another.
+// settleDoubts ends the doubts that the account of a finished resync covers. It rules out a peer
+// whose ACKs would otherwise call for one useless resync after another.
 func (rc *recovery) settleDoubts(rs *resync) {
 	if rs.account != nil {
 		rc.state.AdoptPrunings(rs.account)

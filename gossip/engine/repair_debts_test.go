@@ -13,9 +13,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A debtWorld has two debtors that show the key "k". The creditor has deleted that key and collected
-// the tombstone, and was cut off in the middle of their resyncs. The keeper, which is cut off too,
-// still retains the tombstone.
+// A debtWorld has two debtors that show the key "k". The creditor has deleted that key and
+// collected the tombstone, and was cut off in the middle of their resyncs. The keeper, which is cut
+// off too, still retains the tombstone.
 type debtWorld struct {
 	*world
 	creditor, keeper *node
@@ -88,7 +88,8 @@ func TestDebtorsConfirmOtherWrites(t *testing.T) {
 	w.reunite()
 }
 
-// A later write of the creditor covers its delete too, so it is not acknowledged before the repayment.
+// A later write of the creditor covers its delete too, so it is not acknowledged before the
+// repayment.
 func TestDebtorDoubtsLaterWritesOfCreditor(t *testing.T) {
 	t.Parallel()
 	w := newDebtWorld(t, collecting)
@@ -139,7 +140,8 @@ func TestCreditorRepaysBeforeItLeaves(t *testing.T) {
 	}
 }
 
-// Release 0.14 shows its doubts only in a resync. One resync must be enough to rule such a peer out.
+// Release 0.14 shows its doubts only in a resync. One resync must be enough to rule such a peer
+// out.
 func TestDebtorResyncsOnceWithSilentDebtor(t *testing.T) {
 	t.Parallel()
 	w := newDebtWorld(t, collecting)
@@ -197,9 +199,9 @@ func TestCreditorDoesNotInheritDebt(t *testing.T) {
 	}
 }
 
-// A keeper that has heard of no collection declares nothing dead, and a debtor rejects its tombstone.
-// The debt must not end while the debtor shows the value. A keeper of release 0.14 ignores the floors
-// in a comparison.
+// A keeper that has heard of no collection declares nothing dead, and a debtor rejects its
+// tombstone. The debt must not end while the debtor shows the value. A keeper of release 0.14
+// ignores the floors in a comparison.
 func TestKeeperRepaysOnlyWithTheDelete(t *testing.T) {
 	t.Parallel()
 	for _, readsFloors := range []bool{true, false} {

@@ -104,7 +104,8 @@ func (s *snapshot) checkPeer(peer *snapshot) error {
 		return err
 	}
 
-	// A side with no clean node may stay dirty until the partition heals, and a debt can last 30 days.
+	// A side with no clean node may stay dirty until the partition heals, and a debt can last 30
+	// days.
 	isDirty := !s.status.Clean && len(s.status.Debt) == 0
 	if isDirty && peer.status.Clean {
 		return fmt.Errorf("%s is not clean, but %s is", name, want.Name)

@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// owes reports whether a node's debt covers an update. A debt that was written off has no ranges, so
-// the node's doubts stand for it. In both cases, the node must refuse to acknowledge the update.
+// owes reports whether a node's debt covers an update. A debt that was written off has no ranges,
+// so the node's doubts stand for it. In both cases, the node must refuse to acknowledge the update.
 func (n *Node) owes(r *record) bool {
 	if !n.engine.IsInDoubt(r.Dot) {
 		return false

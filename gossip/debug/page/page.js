@@ -108,7 +108,7 @@ function findProblems (nodes) {
     if (node.State === 'suspect') say('wait', 'Suspect', `${name} has missed a probe, and may be down.`)
     if (node.Writers) say('wait', 'Throttled', `Writes on ${name} are throttled because replication cannot keep up (${node.Writers} waiting).`)
     if (isLagging(node)) say('wait', 'Behind', `${name} is ${span(milliseconds(node.Lag.Time))} behind, and lacks ${count(node.Lag.Versions, 'version')}.`)
-    if (node.Debt?.length) say('wait', 'In debt', `${name} may have missed deletes or writes of ${listNames(node.Debt)}, and keeps working until that ends by itself.`)
+    if (node.Debt?.length) say('wait', 'In debt', `${name} may have missed deletes or writes of ${listNames(node.Debt)}. It keeps working, and the debt ends by itself.`)
     if (node.CatchUp.From) say('wait', 'Catching up', `${name} is catching up from ${node.CatchUp.From}.`)
   }
   for (const same of groupBy(cuts, cut => JSON.stringify(cut.away)).values()) {

@@ -4,8 +4,8 @@
 // The tests hold a model of three nodes and one last-writer-wins key (model_test.go). They explore
 // every interleaving of writes, deletes, batches, resyncs, surveys, and collections
 // (explore_test.go), and check four properties in each state (spec_test.go). They also require a
-// counterexample when the accounted vector, debts, or the majority condition of collection are removed.
-// A survey needs no majority.
+// counterexample when the accounted vector, debts, or the majority condition of collection is
+// removed. A survey needs no majority.
 //
 // A run has up to three operations, each a write or a delete. A second pass also lets nodes need a
 // resync for reasons outside the model, and has one operation fewer. The properties are:

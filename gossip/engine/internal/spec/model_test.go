@@ -189,8 +189,9 @@ func (s *state) join(i, j int) {
 	n.retained &^= dead
 	n.collecting = n.collecting || dead != 0
 
-	// The node inherits the debt for the holes that it cannot explain, and the peer repays the rest.
-	// A peer repays nothing of a replica if it retains an owed update that the node has refused.
+	// The node inherits the debt for the holes that it cannot explain, and the peer repays the
+	// rest. A peer repays nothing of a replica if it retains an owed update that the node has
+	// refused.
 	n.debt |= p.debt & n.unexplained()
 	n.debt &^= p.account() &^ p.debt &^ disputed
 	n.accounted |= p.account()

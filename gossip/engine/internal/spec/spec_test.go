@@ -46,8 +46,8 @@ var (
 		func(s *state, n *node) bool { return n.retained.covers(s.written().latest() &^ s.deletes & n.vector) })
 )
 
-// converges returns the property that every group of survivors converges. It remembers the runs that
-// have converged, so it is for one exploration.
+// converges returns the property that every group of survivors converges. It remembers the runs
+// that have converged, so it is for one exploration.
 func converges() *property {
 	known := map[run]bool{}
 	return &property{"whichever nodes vanish, resyncs leave the survivors clean and equal", func(d design, s *state) bool {
@@ -81,8 +81,8 @@ func newRun(s state, survivors group) run {
 	return run{s, survivors}
 }
 
-// converges reports whether rounds of resyncs, in which each survivor takes its turn with each other
-// one, lead to a state in which they are clean, equal, and stable.
+// converges reports whether rounds of resyncs, in which each survivor takes its turn with each
+// other one, lead to a state in which they are clean, equal, and stable.
 func (d design) converges(r run, rounds int, known map[run]bool) bool {
 	if known[r] || rounds == 0 {
 		return known[r]

@@ -12,8 +12,8 @@ import (
 
 // Floors and prunings say exactly which collected deletes a node may have missed. A peer whose A
 // covers them can name the values that they deleted, whether or not it is clean. So a resync joins
-// the two accounted vectors along with the two states, and no majority is needed to finish a
-// repair. The deletes for which no peer can account become a debt; see debts.go.
+// the two accounted vectors along with the two states, and most repairs need no
+// majority. The deletes for which no peer can account become a debt; see debts.go.
 
 // An Account is a peer's accounted vector, at the start of a resync.
 type Account struct {
@@ -23,7 +23,8 @@ type Account struct {
 	doubts *message.Doubts
 }
 
-// AccountOf returns the account in an ACK whose sender has the vector theirs, or nil if it has none.
+// AccountOf returns the account in an ACK whose sender has the vector theirs, or nil if it has
+// none.
 func AccountOf(theirs *vector.Vector, ack *message.Message) *Account {
 	a := &Account{vector: theirs, doubts: ack.Doubts}
 	switch {
@@ -54,8 +55,8 @@ func (a *Account) of(id clock.Replica) clock.Version {
 // Covers reports whether the peer's A covers d.
 func (a *Account) Covers(d clock.Dot) bool { return d.Version <= a.of(d.Replica) }
 
-// OwnAccount returns the account that this node gives while it is dirty. It returns nil if an update
-// was withdrawn, because A then does not apply to every key.
+// OwnAccount returns the account that this node gives while it is dirty. It returns nil if an
+// update was withdrawn, because A then does not apply to every key.
 func (st *State) OwnAccount() *message.Account {
 	if st.HasExemptions() {
 		return nil
@@ -106,11 +107,11 @@ type missedPrunings struct {
 // maxMissedPrunings limits the prunings that a node lists as missed. A new node misses them all.
 const maxMissedPrunings = 1024
 
-// The store keeps the missed prunings as exemptions that match no update, because those last as long
-// as the need for a resync. There is a mark for each replica, besides these. They are part of the
-// storage format.
+// The store keeps the missed prunings as exemptions that match no update, because those last as
+// long as the need for a resync. It has one mark for each replica, and the marks below. They are
+// part of the storage format.
 const (
-	missedMark   = math.MaxUint64 - iota // a collection was missed
+	missedMark   = math.MaxUint64 - iota // a pruning was missed
 	listedMark                           // the store lists the replicas; release 0.14 did not
 	overflowMark                         // the list is incomplete
 )

@@ -7,7 +7,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// An entry with version 0 vouches for nothing, whereas a missing entry vouches for the whole vector.
+// An entry with version 0 vouches for nothing, whereas a missing entry vouches for the whole
+// vector.
 func TestAccountCovers(t *testing.T) {
 	entry := func(dot string) clock.Entry { return clock.Entry(parseDot(dot)) }
 	ack := &message.Message{Account: &message.Account{Below: []clock.Entry{entry("a0"), entry("b2")}}}

@@ -103,8 +103,8 @@ func (st *State) RecordDebt(owed []message.Range, abandoned []clock.Entry, isExa
 	st.AddDoubts(ranges, awaited)
 }
 
-// vouchedBy returns the version up to which a peer is sure to reflect the updates of a replica. Both
-// nodes must know of the same prunings.
+// vouchedBy returns the version up to which a peer is sure to reflect the updates of a replica.
+// Both nodes must know of the same prunings.
 func (st *State) vouchedBy(a *Account, id clock.Replica) clock.Version {
 	version := a.of(id)
 	if st.IsPruned(id) && !a.missed[id] {

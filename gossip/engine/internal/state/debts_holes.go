@@ -59,8 +59,9 @@ func (st *State) isOpenHole(d clock.Dot) bool {
 	return !wasPruned && st.hasOpenHoles()
 }
 
-// RejectsDoubted reports whether this node rejects d, although the update that replaced it may never
-// have come. If a peer retains d, its account then proves nothing, because this node has neither.
+// RejectsDoubted reports whether this node rejects d, although the update that replaced it may
+// never have come. The account of a peer that retains d then proves nothing, because this node has
+// neither update.
 func (st *State) RejectsDoubted(d clock.Dot) bool {
 	return st.collection.hasBegun && st.mayLackSuccessor(d) && !st.isOpenHole(d)
 }

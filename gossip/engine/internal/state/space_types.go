@@ -71,7 +71,7 @@ func (st *State) reject(s *Space, out *[]model.Change) {
 			st.journal.touch(r)
 			st.setAccounted(r, 0)
 		}
-		st.exempt(st.hasher.Key(s.Name, nil)) // as for any withdrawal, so that only a majority gives up
+		st.exempt(st.hasher.Key(s.Name, nil)) // so that the survey waits for a majority
 		st.suspectAllHoles()
 	}
 }

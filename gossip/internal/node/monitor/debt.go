@@ -29,7 +29,7 @@ func (m *Monitor) checkDebt(e *engine.Engine) {
 	switch {
 	case isInDebt:
 		const text = "this node is in debt: it may have missed deletes or writes of these nodes, " +
-			"and keeps working until a peer can supply them"
+			"which no reachable peer can supply; it keeps working"
 		m.logNames(slog.LevelWarn, text, DebtNames(debt))
 	case e.HasWrittenOff():
 		m.log.Log(slog.LevelWarn, "this node is no longer in debt: no peer could repay it, so some deleted keys may stay")

@@ -113,7 +113,7 @@ func randomScenario(seed uint64) scenario {
 	}
 
 	// With a line for each pair, a repair takes so long that a new device can record doubts, which
-	// block Await and Confirm; see "Forgotten deletes" in exceptions.md.
+	// block Await and Confirm; see "Owed deletes" in exceptions.md.
 	deviceMeetsRepair := s.device && s.event == longOutage
 	hasBystanders := nodes >= 5 // some events need two nodes that don't write
 	if len(s.zones) == 3 && hasBystanders && !deviceMeetsRepair && rng.IntN(2) == 0 {
