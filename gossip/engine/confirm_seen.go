@@ -31,9 +31,13 @@ func (e *Engine) IsInDoubt(d clock.Dot) bool {
 	}
 
 	// A writer that has restarted from its disk can repay the debt for its earlier incarnations.
-	p := e.peers.byName[d.Replica.Node]
-	isOfWriter := func(rng message.Range) bool { return rng.Replica.Node == d.Replica.Node }
-	if p != nil && e.recovery.mayBeCreditor(p) && slices.ContainsFunc(doubts.Ranges, isOfWriter) {
+	isCovered := func(rng message.Range) bool {
+		if rng.Replica == d.Replica {
+			return d.Version > rng.From
+		}
+		return rng.Replica.Node == d.Replica.Node && rng.Replica.Epoch < d.Replica.Epoch
+	}
+	if e.recovery.mayRepayOwn(d.Replica.Node) && slices.ContainsFunc(doubts.Ranges, isCovered) {
 		return true
 	}
 
@@ -45,8 +49,7 @@ func (e *Engine) IsInDoubt(d clock.Dot) bool {
 		return e.isLatestOfPeer(x.Replica) && e.peers.byName[x.Replica.Node].state == PeerAlive &&
 			x.Version != state.NeverReached && !e.state.HasReached(x)
 	}
-	repaysThroughOthers := e.state.IsInDebt() && (p == nil || p.state != PeerAlive)
-	return d.Version <= rng.Through || repaysThroughOthers || slices.ContainsFunc(doubts.Awaited, isComing)
+	return d.Version <= rng.Through || slices.ContainsFunc(doubts.Awaited, isComing)
 }
 
 // IsWrittenOff reports whether d is in a debt that no node is expected to repay, so that there is

@@ -69,6 +69,15 @@ func (rc *recovery) mayBeCreditor(p *peer) bool {
 	return (isDoubted || rc.state.IsInDebt()) && rc.rulingOn(p) == undecided
 }
 
+// mayRepayOwn reports whether a writer may still end this node's doubts about its writes. If it is
+// not a live peer, it can repay a debt through other nodes.
+func (rc *recovery) mayRepayOwn(node string) bool {
+	if p := rc.peers.byName[node]; p != nil && p.state == PeerAlive {
+		return rc.mayBeCreditor(p)
+	}
+	return rc.state.IsInDebt() && node != rc.state.Self.Node
+}
+
 // reviewCreditor calls for a resync if m is an ACK whose sender, which has the vector theirs, can
 // end some of this node's doubts. Otherwise it rules the sender out.
 func (rc *recovery) reviewCreditor(p *peer, m *message.Message, theirs *vector.Vector) {
@@ -145,17 +154,11 @@ func (e *Engine) queryCreditors(now time.Time, out *Output) {
 	if rc.state.Doubts() == nil || !e.Clean() || rc.isResyncing(now) {
 		return
 	}
-	if !rc.audit.failed {
-		e.querySome(now, e.peers.alive, rc.mayBeCreditor, out)
+	if rc.audit.failed {
+		e.followFailedAudit(now, out)
 		return
 	}
-
-	p := e.peers.byName[rc.audit.peer]
-	if p == nil || p.state != PeerAlive {
-		rc.forgetFailedAudit()
-	} else if rc.mayRepair(now, p) && !e.isBusy(now, p) {
-		e.startExchange(now, p, out)
-	}
+	e.querySome(now, e.peers.alive, rc.mayBeCreditor, out)
 }
 
 // writeOffDebt ends a debt that no live peer can repay, once no node is away, or the reserve would

@@ -104,6 +104,17 @@ func TestDebtorDoubtsLaterWritesOfCreditor(t *testing.T) {
 	}
 }
 
+// The writes of a later incarnation cover the owed delete too, even if they arrive through another node.
+func TestDebtorDoubtsLaterIncarnation(t *testing.T) {
+	t.Parallel()
+	w := newDebtWorld(t, collecting)
+	later := clock.Dot{Replica: w.deleted.Replica, Version: 1}
+	later.Replica.Epoch++
+	if !w.debtor.e.IsInDoubt(later) {
+		t.Errorf("IsInDoubt(%v) = false while the writer is away, want true", later)
+	}
+}
+
 // A creditor cannot hand off to its debtors. They say so in two ways: release 0.14 reads only the
 // flag, and the flag is missing if the creditor has just learned of the delete.
 func TestCreditorRepaysBeforeItLeaves(t *testing.T) {

@@ -134,6 +134,9 @@ func (st *State) CanBeRepaidBy(a *Account) bool {
 // CanRepay reports whether a peer's doubts, which may be nil, are a debt of which this node can
 // repay a part.
 func (st *State) CanRepay(theirs *message.Doubts) bool {
+	if theirs != nil && len(theirs.Ranges) == 0 { // the ranges did not fit in the message
+		return st.doubts == nil
+	}
 	if !IsDebt(theirs) {
 		return false
 	}
