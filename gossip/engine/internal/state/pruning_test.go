@@ -22,7 +22,8 @@ func pruningOfA(version clock.Version, turn uint64) message.Retirement {
 }
 
 // The node has collected the tombstone a1. It may then agree to the pruning, and receive more.
-// Pruning sets H to V, because no further update is awaited.
+// Pruning sets H to V, because no further update is awaited. A node that still retains a value of
+// the replica lacks its replacement, and so is uninformed.
 func TestPrune(t *testing.T) {
 	// The stores of releases 0.2 and 0.3 record no version, so their prunings count as sealed.
 	unversioned := message.Retirement{Node: "a", Vanished: []uint64{1}, Proof: proof}
@@ -63,7 +64,7 @@ func TestPrune(t *testing.T) {
 	}, {
 		name:   "a late update is taken back if the pruning is sealed",
 		agreed: true, later: []string{"a2 l=x"}, retirement: pruningOfA(1, message.Sealed),
-		want: "a: V=2 H=2 A=2 floor=1 log=2 pruned; shows l=x; needs resync", hooks: "rewind",
+		want: "a: V=2 H=2 A=2 floor=1 log=2 pruned; shows l=x; needs resync", hooks: "rewind", uninformed: true,
 	}, {
 		name:   "a node that agreed to an unversioned pruning forgets the replica",
 		agreed: true, retirement: unversioned,
@@ -83,15 +84,15 @@ func TestPrune(t *testing.T) {
 	}, {
 		name:  "a relay does not object for the updates of other replicas",
 		later: []string{"a2 l=x", "b1 relay/k=x"}, retirement: pruningOfA(2, 0),
-		want: "a: V=2 H=2 A=2 floor=1 log=2 pruned; b: V=1 A=1 log=1; shows l=x; needs resync",
+		want: "a: V=2 H=2 A=2 floor=1 log=2 pruned; b: V=1 A=1 log=1; shows l=x; needs resync", uninformed: true,
 	}, {
 		name:  "a relay does not object for a pinned replica",
 		later: []string{"a2 relay/k=x"}, retirement: pruningOfA(2, 0), pinned: 1,
-		want: "a: V=2 H=2 A=2 floor=1 log=2 pruned; needs resync",
+		want: "a: V=2 H=2 A=2 floor=1 log=2 pruned; needs resync", uninformed: true,
 	}, {
 		name:  "a relay does not object to a sealed pruning",
 		later: []string{"a2 relay/k=x"}, retirement: pruningOfA(2, message.Sealed),
-		want: "a: V=2 H=2 A=2 floor=1 log=2 pruned; needs resync",
+		want: "a: V=2 H=2 A=2 floor=1 log=2 pruned; needs resync", uninformed: true,
 	}} {
 		t.Run(tt.name, func(t *testing.T) {
 			f := newFixture(t)

@@ -19,11 +19,20 @@ const repairSlack = 20 * time.Second
 
 var (
 	errDirty   = errors.New("a survivor is not clean")
+	errJoining = errors.New("a survivor is still joining")
 	errUnowned = errors.New("a survivor shows a removed value, and reports no debt for it")
 	errUnpaid  = errors.New("a debt has outlasted the return of all nodes")
 )
 
 func isDirty(n *sim.Node) bool { return !n.Engine().Clean() }
+
+// checkAdmitted returns an error while a survivor that has just started still refuses writes.
+func (c *cluster) checkAdmitted() error {
+	if slices.ContainsFunc(c.staying(), func(n *sim.Node) bool { return n.Engine().IsJoining(n.Clock()) }) {
+		return errJoining
+	}
+	return nil
+}
 
 // checkSurvivors requires the running nodes to recover without the others.
 func (c *cluster) checkSurvivors() error {
@@ -40,6 +49,9 @@ func (c *cluster) checkSurvivors() error {
 
 	// A repair may begin after the first calls have returned.
 	if err := c.work(2); err != nil {
+		return err
+	}
+	if err := c.await(repairSlack, c.checkAdmitted); err != nil {
 		return err
 	}
 	for _, n := range c.staying() {
