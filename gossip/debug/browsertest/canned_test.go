@@ -219,7 +219,7 @@ func TestLostMajorityBlamesNoHealthyMember(t *testing.T) {
 
 func TestDebtNamesWritersAsText(t *testing.T) {
 	views := []gossip.View{{Name: "amy", State: "alive", Debt: []string{"<b>bob</b>", "cat"}}}
-	checkPage(t, listen(t, serveViews(t, views)), "amy may have missed deletes or writes of &lt;b&gt;bob&lt;/b&gt;, cat, and")
+	checkPage(t, listen(t, serveViews(t, views)), "amy may have missed deletes or writes of &lt;b&gt;bob&lt;/b&gt;, cat. It keeps working")
 }
 
 func TestReserveNamesAbsentNodes(t *testing.T) {
