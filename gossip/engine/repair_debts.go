@@ -161,21 +161,35 @@ func (e *Engine) queryCreditors(now time.Time, out *Output) {
 	e.querySome(now, e.peers.alive, rc.mayBeCreditor, out)
 }
 
-// writeOffDebt ends a debt that no live peer can repay, once no node is away, or the reserve would
-// no longer wait for the nodes that were away when the debt began. A young debt stays, because this
-// node may not have heard of its creditor yet.
+// writeOffDebt ends a debt that no node is expected to repay.
 func (e *Engine) writeOffDebt(now time.Time) {
-	if !e.state.IsInDebt() || !e.Clean() {
-		return
-	}
-
-	age := e.Time(now).Sub(e.state.InDebtSince())
-	if age < e.cfg.RemoveAfter || (age < MaxAbsence && e.isSomeoneAway(now)) {
+	if !e.state.IsInDebt() || !e.Clean() || e.mayCreditorReturn(now) {
 		return
 	}
 	if !slices.ContainsFunc(e.peers.alive, e.recovery.mayBeCreditor) {
 		e.state.WriteOff()
 	}
+}
+
+// mayCreditorReturn reports whether to keep the debt for a node that is not a live peer.
+func (e *Engine) mayCreditorReturn(now time.Time) bool {
+	since := e.state.InDebtSince()
+
+	// Retire and ExcludeAfter leave a pin when they give up the missing voters.
+	pinnedAt := time.UnixMilli(int64(e.voters.seats.Pinned()))
+	isGivenUp := pinnedAt.After(since.Add(-e.cfg.RemoveAfter))
+	if isGivenUp && e.voters.view(now).HasAllVoters() {
+		return false
+	}
+
+	// New nodes can restore the majority before ExcludeAfter has to.
+	age := e.Time(now).Sub(since)
+	if e.cfg.ExcludeAfter > 0 && age >= e.cfg.ExcludeAfter {
+		return false
+	}
+
+	// This node may not have heard of the creditor of a young debt yet.
+	return age < e.cfg.RemoveAfter || (age < MaxAbsence && e.isSomeoneAway(now))
 }
 
 // isSomeoneAway reports whether a node that is not a member may return with its state.

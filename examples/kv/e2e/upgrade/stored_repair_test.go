@@ -30,7 +30,9 @@ func TestStoredRepair(t *testing.T) {
 			d.flags = []string{"-data", dir, "-join-timeout", "1ms"}
 			for _, r := range []release{previous, current} {
 				d.start(r, nil)
-				d.mustDo("PUT", r.name, "v")
+				if _, err := d.do("PUT", "/v1/kv/"+r.name, "v"); err != nil {
+					t.Fatal(err)
+				}
 				keys = append(keys, r.name)
 				awaitKeys(t, keys, d)
 
