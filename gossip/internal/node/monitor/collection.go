@@ -8,6 +8,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/core"
 )
 
 // A node warns when collection has waited for the same node for stallReports report intervals, and
@@ -76,14 +77,20 @@ func (m *Monitor) checkCollection() {
 	}
 }
 
+// differsOutside reports whether a member has reported other versions of writers outside the cluster.
+func differsOutside(e core.Reader) bool {
+	_, reasons := e.Stable()
+	return slices.ContainsFunc(reasons, func(reason string) bool {
+		return strings.HasSuffix(reason, "other updates of former members")
+	})
+}
+
 // withFollowerAdvice adds the likely cause to a warning if members keep reporting different
 // versions of writers outside the cluster. That happens while an upstream keeps writing, and only a
 // member with a stream can then collect, by repeating the upstream's collections. core.Mu must be
 // held.
 func (m *Monitor) withFollowerAdvice(text string) string {
-	_, reasons := m.core.Engine.Stable()
-	differsOutside := func(reason string) bool { return strings.HasSuffix(reason, "other updates of former members") }
-	if m.InGroup || !slices.ContainsFunc(reasons, differsOutside) {
+	if m.InGroup || (!m.hasDifferedOutside && !differsOutside(m.core.Engine)) {
 		return text
 	}
 	return text + "; if this cluster follows another, give each member its own stream instead of restarting or retiring running members"
