@@ -35,6 +35,9 @@ func TestNPMModel(t *testing.T) {
 	p.call("create", "A", "model")
 	p.call("call", "A", "set", "from \u2028\"JS\"\\", map[string]any{"é€😀": nil})
 	p.call("connect", "A", serve(t, func(c net.Conn) error { return a.Sync(ctx, c, original.SyncConfig{Live: true}) }))
+
+	// The peer is in sync once it has sent its updates, which may not have been applied yet.
+	gossiptest.Eventually(t, "a has the peer's write", func() bool { return a.Len() == 2 })
 	cluster.Agree()
 	want := map[string]any{"from <Go> & é€😀": 1.5, "from \u2028\"JS\"\\": map[string]any{"é€😀": nil}}
 	if got := p.call("state", "A"); !reflect.DeepEqual(got, want) {

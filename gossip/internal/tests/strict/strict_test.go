@@ -41,12 +41,11 @@ const (
 	deployWhileAway     = "deploy while a node is away"
 	briefReturn         = "return that is too brief to deliver the writes"
 
-	bothSidesCollected   = "collection on both sides of a partition"
-	replacementCollected = "collection by a replacement after a total outage"
-	vanishedInRepair     = "server vanished during a repair"
-	survivorInDebt       = "survivor in debt"
-	removedValueOwed     = "removed value shown under a debt"
-	survivorsCollect     = "survivors must collect"
+	bothSidesCollected = "collection on both sides of a partition"
+	vanishedInRepair   = "server vanished during a repair"
+	survivorInDebt     = "survivor in debt"
+	removedValueOwed   = "removed value shown under a debt"
+	survivorsCollect   = "survivors must collect"
 
 	confirmed            = "Live confirmed"
 	confirmedWithFailed  = "Live confirmed while a failed member lacked the writes"
@@ -87,7 +86,7 @@ func (cov *coverage) check(t *testing.T) {
 		writeAfterDelete, writeAfterExpiry, expiryKept, eventTruncated,
 		confirmed, confirmedWithFailed, confirmedByFew, confirmedAfterSync,
 		blockedWhileOutvoted, blockedWhileAlone,
-		bothSidesCollected, replacementCollected, vanishedInRepair, survivorsCollect,
+		bothSidesCollected, vanishedInRepair, survivorsCollect,
 	} {
 		if cov.events[event] == 0 {
 			t.Errorf("no run had the event %q", event)

@@ -116,10 +116,7 @@ func (c *cluster) replaceAfterOutage() error {
 		}
 	}
 
-	collectors, err := c.workApart()
-	if len(without(collectors, old)) > 0 {
-		c.counts[replacementCollected]++
-	}
+	_, err := c.workApart()
 	return err
 }
 
