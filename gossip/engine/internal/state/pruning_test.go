@@ -21,6 +21,15 @@ func pruningOfA(version clock.Version, turn uint64) message.Retirement {
 	return t
 }
 
+// A vector that was received before a pruning can hold later updates, which may explain its sender's holes.
+func TestDisputesPruning(t *testing.T) {
+	f := newFixture(t)
+	f.merge(pruningOfA(1, 0), 0)
+	for theirs, want := range map[string]bool{"a1,b3": false, "a2,b3": true, "b3": false} {
+		expect(f, "disputed by "+theirs, f.st.DisputesPruning(vectorOf(theirs)), want)
+	}
+}
+
 // The node has collected the tombstone a1. It may then agree to the pruning, and receive more.
 // Pruning sets H to V, because no further update is awaited. A node that still retains a value of
 // the replica lacks its replacement, and so is uninformed.
